@@ -35,6 +35,7 @@
 # make bench-compare   the same with the build of commit BASE
 # make bench-live      benchmark scheduling on 10,000 simulated nodes with 100,000 pending jobs
 # make bench-wide      benchmark the life of one job on up to 2,048 simulated nodes
+# make bench-growth    time every feature at a usual size and at ten times that (needs root)
 # make bench-packages  run the Go benchmarks
 # make chaos-selftest  check that test/robustness/chaos detects deliberately injected bugs
 # make ui              rebuild the web UI's bundle and check its types (needs Node.js 26)
@@ -160,7 +161,7 @@ INTEGRATION_PACKAGES = ./test/e2e ./test/robustness/failover ./test/robustness/c
                        $(filter-out $(SMOKE_PACKAGE),$(call with_tests,./test/... $(SHORTENED_PACKAGES)))
 
 .PHONY: help build build-static build-cgo install programs deb rpm tar laptop image image-files release publish release-notes check-tag demo test test-integration test-race test-slowest test-skipped test-full $(FULL_PARTS:%=test-full-%) test-full-packages vet test-full-setup docs-test test-site fuzz lint vulncheck cover conformance bench \
-        bench-slurm bench-compare bench-live bench-wide bench-packages chaos-selftest pilot pilot-selftest ui ui-check generate record-logs freeze clean
+        bench-slurm bench-compare bench-live bench-wide bench-growth bench-packages chaos-selftest pilot pilot-selftest ui ui-check generate record-logs freeze clean
 
 build: build-cgo build-static
 
@@ -362,6 +363,9 @@ bench-live: build
 
 bench-wide: build
 	$(WITH_BIN) $(GO) test -C test/robustness/wide -count=1 -timeout 0 -lease 20s -simulated 128,512,2048 -real 8,32,64 $(BENCH_FLAGS)
+
+bench-growth: build
+	$(GO) run ./test/bench/growth -bin "$(abspath $(BIN))" $(BENCH_FLAGS)
 
 bench-packages:
 	$(GO) test -run '^$$' -bench . -benchmem ./...

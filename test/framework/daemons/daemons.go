@@ -89,3 +89,23 @@ func (d Daemon) ResidentMB() int {
 	pages, _ := strconv.Atoi(strings.Fields(string(text))[1]) // proc(5): field 2 is the resident page count
 	return pages * os.Getpagesize() >> 20
 }
+
+// ResetPeak makes PeakMB forget the past.
+func (d Daemon) ResetPeak() error {
+	const resetPeakRSS = "5" // proc_pid_clear_refs(5)
+	return os.WriteFile("/proc/"+strconv.Itoa(d.PID)+"/clear_refs", []byte(resetPeakRSS), 0)
+}
+
+// PeakMB returns the largest resident set size of the process in MiB, since its start or ResetPeak.
+func (d Daemon) PeakMB() (float64, error) {
+	text, err := os.ReadFile("/proc/" + strconv.Itoa(d.PID) + "/status")
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(string(text), "VmHWM:")
+	var kB float64
+	if _, err := fmt.Sscan(rest, &kB); err != nil {
+		return 0, fmt.Errorf("read the peak memory of process %d: %w", d.PID, err)
+	}
+	return kB / 1024, nil
+}
