@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"muster/api"
 )
@@ -48,7 +49,8 @@ type permit struct {
 	semaphores []*semaphore
 
 	mu       sync.Mutex
-	held     int // number of semaphores acquired
+	held     int       // number of semaphores acquired
+	since    time.Time // when the last was acquired
 	finished bool
 }
 
@@ -119,6 +121,24 @@ func Yield(ctx context.Context) (resume func()) {
 	return func() { p.acquire(ctx) }
 }
 
+// timeSlice is how long a request computes before GiveWay lets others pass.
+const timeSlice = 20 * time.Millisecond
+
+// GiveWay sends the request in ctx to the end of its user's queue if it has had its slot for a while, so that quick
+// requests pass slow ones. It blocks until the request has a slot again or ctx is done. The caller must hold no lock
+// that another request may wait for with its slot.
+func GiveWay(ctx context.Context) {
+	if p, ok := ctx.Value(permitKey{}).(*permit); ok && p.hasUsedSlice() {
+		Yield(ctx)()
+	}
+}
+
+func (p *permit) hasUsedSlice() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.held == len(p.semaphores) && time.Since(p.since) >= timeSlice
+}
+
 // acquire reports false if ctx was done before a slot became free.
 func (p *permit) acquire(ctx context.Context) bool {
 	p.mu.Lock()
@@ -129,6 +149,7 @@ func (p *permit) acquire(ctx context.Context) bool {
 		case <-ctx.Done():
 			return false
 		}
+		p.since = time.Now()
 	}
 	return true
 }

@@ -2,8 +2,11 @@ package flowcontrol
 
 import (
 	"errors"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"muster/api"
 )
@@ -63,5 +66,45 @@ func TestCPUGate_LimitsEachDelegate(t *testing.T) {
 				t.Errorf("request %d: got %v, want admitted=%t", i, err, c.want)
 			}
 		}
+	})
+}
+
+func TestCPUGate_QuickRequestsPassSlowOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const slots, slowRequests = 2, 6
+		g := NewCPUGate(slots)
+		caller := &api.Caller{UID: 1}
+		var computing atomic.Int32
+		var slow sync.WaitGroup
+		for range slowRequests {
+			slow.Go(func() {
+				ctx, leave, err := g.Enter(t.Context(), caller, false)
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				defer leave()
+				for range 1000 {
+					if computing.Add(1) > slots {
+						t.Error("more requests compute than there are slots")
+					}
+					time.Sleep(time.Millisecond)
+					computing.Add(-1)
+					GiveWay(ctx)
+				}
+			})
+		}
+		synctest.Wait()
+		start := time.Now()
+		ctx, leave, err := g.Enter(t.Context(), caller, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		GiveWay(ctx) // its own slice has only begun
+		if waited := time.Since(start); waited > slowRequests/slots*timeSlice {
+			t.Errorf("the quick request waited for %v", waited)
+		}
+		leave()
+		slow.Wait()
 	})
 }
