@@ -23,9 +23,10 @@ const RecentRecords = 1000
 type Scan struct {
 	// From and To select the periods that were pending or running in [From, To). A To of 0 is open.
 	From, To job.Time
-	// Users (names or UIDs), Nodes and IDs (of jobs or arrays) only allow skipping the records that have none of them.
-	Users, Nodes []string
-	IDs          map[job.ID]bool
+	// Users (names or UIDs) and IDs (of jobs or arrays) only allow skipping the records that have none of them.
+	Users []string
+	IDs   map[job.ID]bool
+	Hints Hints
 	// Match, unless it is nil, is a further condition. It may be called more than once for a record.
 	Match func(*job.Job) bool
 	// LatestOnly omits a record if a later one of its job is selected; see MayOmit.

@@ -3,7 +3,6 @@ package ledger
 import (
 	"context"
 	"encoding/binary"
-	"fmt"
 	"slices"
 
 	"muster/accounting"
@@ -42,8 +41,8 @@ func (l *Ledger) scanIndex(ctx context.Context, bucket string, from, to job.Time
 			return err
 		}
 		for part := range slices.Chunk(numbers, readChunk) {
-			if err := ctx.Err(); err != nil {
-				return fmt.Errorf("ledger: read canceled: %w", err)
+			if err := l.pause(ctx); err != nil {
+				return err
 			}
 			records, err := s.readRecords(part)
 			if err != nil {

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"fmt"
 	"math"
 	"slices"
 	"time"
 
+	"muster/accounting"
 	"muster/job"
 )
 
@@ -29,6 +29,42 @@ type BackwardScan struct {
 	// array.
 	MoreTasks int
 	Array     job.ID // if set, only this array's records are read, in the reverse order of their numbers
+	// Hints may be nil. The records that it skips count toward Limit.
+	Hints *accounting.Hints
+}
+
+// entry is a job record at its position.
+type entry struct {
+	position Position
+	array    job.ID
+	record   []byte // nil if it is skipped
+}
+
+// chunk holds what one transaction of a backward scan has read.
+type chunk struct {
+	sieve   *sieve
+	entries []entry
+	bytes   int
+	hasMore bool
+}
+
+// add reads the record at a position, unless the chunk is full. It reports whether it did.
+func (c *chunk) add(records *table, position Position) bool {
+	c.hasMore = len(c.entries) == readChunk || c.bytes >= readChunkBytes
+	if c.hasMore {
+		return false
+	}
+	record := records.get(uint64Key(position.Number))
+	if record == nil {
+		records.tx.fail("an index refers to missing record %d", position.Number)
+	}
+	e := entry{position: position, array: arrayOf(record)}
+	if !c.sieve.skips(record) {
+		e.record = bytes.Clone(record)
+	}
+	c.entries = append(c.entries, e)
+	c.bytes += len(record)
+	return true
 }
 
 // JobsBackward calls f with the number and job of the selected records, month by month from the newest,
@@ -40,16 +76,16 @@ func (l *Ledger) JobsBackward(ctx context.Context, scan BackwardScan, f func(uin
 		return Position{}, err
 	}
 	scan.From = max(scan.From, l.retention.Load().Jobs)
+	sieve, err := l.newSieve(scan.Hints)
+	if err != nil {
+		return Position{}, err
+	}
 	arrays := map[job.ID]bool{}
 	visit := l.jobVisitor(func(n uint64, j *job.Job) bool {
-		if arrays[j.Array.JobID] && scan.MoreTasks > 0 {
-			scan.MoreTasks--
-			scan.Limit++
-		}
-		arrays[j.Array.JobID] = j.Array.JobID != 0
 		f(n, j)
 		return true
 	})
+	c := &chunk{}
 	for _, s := range slices.Backward(segments) {
 		meta := s.currentMeta()
 		isDone := scan.After.Number != 0 && scan.After.Number <= meta.Before
@@ -60,21 +96,28 @@ func (l *Ledger) JobsBackward(ctx context.Context, scan BackwardScan, f func(uin
 		if scan.After.Number != 0 && scan.After.Number <= meta.Last {
 			position = scan.After
 		}
-		for hasMore := true; hasMore; {
-			if err := ctx.Err(); err != nil {
-				return Position{}, fmt.Errorf("ledger: read canceled: %w", err)
-			}
-			var entries []entry
-			entries, hasMore, err = s.readBackward(&scan, position)
-			if err != nil {
+		for hasMore := true; hasMore; hasMore = c.hasMore {
+			if err := l.pause(ctx); err != nil {
 				return Position{}, err
 			}
-			for _, e := range entries {
+			*c = chunk{sieve: sieve, entries: c.entries[:0]}
+			if err := s.readBackward(&scan, position, c); err != nil {
+				return Position{}, err
+			}
+			for _, e := range c.entries {
 				if scan.Limit <= 0 {
 					return position, nil
 				}
-				scan.Limit--
-				position = Position{End: job.Time(binary.BigEndian.Uint64(e.key)), Number: binary.BigEndian.Uint64(e.key[8:])}
+				if e.array != 0 && arrays[e.array] && scan.MoreTasks > 0 {
+					scan.MoreTasks--
+				} else {
+					scan.Limit--
+				}
+				arrays[e.array] = true
+				position = e.position
+				if e.record == nil {
+					continue
+				}
 				if _, err := visit(position.Number, e.record); err != nil {
 					return Position{}, err
 				}
@@ -93,17 +136,17 @@ func (s *segment) monthEnd() job.Time {
 	return job.Time(next.UnixMilli())
 }
 
-// readBackward returns the next chunk of the selected records that follow position.
-func (s *segment) readBackward(scan *BackwardScan, position Position) (entries []entry, hasMore bool, err error) {
+// readBackward fills c with the selected records that follow position.
+func (s *segment) readBackward(scan *BackwardScan, position Position, c *chunk) error {
 	if scan.Array != 0 {
-		return s.readArrayBackward(scan.Array, position)
+		return s.readArrayBackward(scan.Array, position, c)
 	}
 	bucket := bucketEnd
 	var prefix []byte
 	if scan.User != "" {
 		prefixes, err := s.userPrefixes([]string{scan.User})
 		if err != nil || len(prefixes) == 0 {
-			return nil, false, err
+			return err
 		}
 		if len(prefixes) == 1 { // otherwise the name has had several UIDs
 			bucket = bucketUser
@@ -113,55 +156,37 @@ func (s *segment) readBackward(scan *BackwardScan, position Position) (entries [
 	if scan.To != 0 && scan.To <= position.End {
 		position = Position{End: scan.To}
 	}
-	err = s.view(func(tx *transaction) error {
-		index := tx.table(bucket)
+	return s.view(func(tx *transaction) error {
 		records := tx.table(bucketRecord)
 		start := slices.Concat(prefix, uint64Key(uint64(position.End)), uint64Key(position.Number))
-		size := 0
-		for indexKey := range index.before(start) {
+		for indexKey := range tx.table(bucket).before(start) {
 			key, ok := bytes.CutPrefix(indexKey, prefix)
-			if !ok || job.Time(binary.BigEndian.Uint64(key)) < scan.From {
+			if !ok {
 				break
 			}
-			hasMore = len(entries) == readChunk || size >= readChunkBytes
-			if hasMore {
+			next := Position{End: job.Time(binary.BigEndian.Uint64(key)), Number: numberAtEnd(key)}
+			if next.End < scan.From || !c.add(records, next) {
 				break
 			}
-			record := records.get(key[8:])
-			if record == nil {
-				tx.fail("an index refers to missing record %d", binary.BigEndian.Uint64(key[8:]))
-			}
-			entries = append(entries, entry{bytes.Clone(key), bytes.Clone(record)})
-			size += len(record)
 		}
 		return nil
 	})
-	return entries, hasMore, err
 }
 
 // readArrayBackward is like readBackward for the records of an array. Their index lacks the end time, so
 // the positions of records have the End 0.
-func (s *segment) readArrayBackward(array job.ID, position Position) (entries []entry, hasMore bool, err error) {
+func (s *segment) readArrayBackward(array job.ID, position Position, c *chunk) error {
 	if position.End != 0 {
 		position.Number++ // the position precedes the segment's records
 	}
-	err = s.view(func(tx *transaction) error {
+	return s.view(func(tx *transaction) error {
+		records := tx.table(bucketRecord)
 		prefix := idKey(array)
-		size := 0
-		for indexKey := range tx.table(bucketArray).before(slices.Concat(prefix, uint64Key(position.Number))) {
-			number, ok := bytes.CutPrefix(indexKey, prefix)
-			hasMore = ok && (len(entries) == readChunk || size >= readChunkBytes)
-			if !ok || hasMore {
+		for key := range tx.table(bucketArray).before(slices.Concat(prefix, uint64Key(position.Number))) {
+			if !bytes.HasPrefix(key, prefix) || !c.add(records, Position{Number: numberAtEnd(key)}) {
 				break
 			}
-			record := tx.table(bucketRecord).get(number)
-			if record == nil {
-				tx.fail("an index refers to missing record %d", binary.BigEndian.Uint64(number))
-			}
-			entries = append(entries, entry{slices.Concat(uint64Key(0), number), bytes.Clone(record)})
-			size += len(record)
 		}
 		return nil
 	})
-	return entries, hasMore, err
 }

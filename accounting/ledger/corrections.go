@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync"
 
 	"muster/accounting"
@@ -152,6 +153,38 @@ func (l *Ledger) applyCorrections(j *job.Job) (*job.Job, error) {
 		return j, nil
 	}
 	return fields.Apply(j), nil
+}
+
+// jobsWithCorrectedHints returns the sorted IDs of the jobs whose corrections can make them pass a sieve.
+func (l *Ledger) jobsWithCorrectedHints() (ids []job.ID, err error) {
+	cache := l.corrections.Load()
+	cache.mu.RLock() // read the cache first: entries leave it only after they are on disk
+	for a, fields := range cache.merged {
+		if fields.AffectsHints() {
+			ids = append(ids, a.ID)
+		}
+	}
+	onDisk := cache.onDisk
+	cache.mu.RUnlock()
+	if onDisk {
+		err = cache.rollups.view(func(tx *transaction) error {
+			for key, value := range tx.table(bucketMerged).from(nil) {
+				var merged mergedCorrection
+				if err := wire.Decode(value, &merged); err != nil {
+					return err
+				}
+				if merged.AffectsHints() {
+					ids = append(ids, job.ID(binary.BigEndian.Uint32(key)))
+				}
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		return nil, fmt.Errorf("ledger: read corrections: %w", err)
+	}
+	slices.Sort(ids)
+	return ids, nil
 }
 
 func readMergedCorrection(tx *transaction, a accounting.Attempt) (mergedCorrection, error) {

@@ -14,6 +14,7 @@
 package ledger
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -41,6 +42,10 @@ type NumberedRecord struct {
 
 // Ledger is the job history of one replica. It is safe for concurrent use.
 type Ledger struct {
+	// OnPause, unless it is nil, is called with the context of a search between its transactions, and may block. It must
+	// be set before the first search.
+	OnPause func(context.Context)
+
 	dir       string
 	onDamage  func(*DamageError)
 	retention atomic.Pointer[accounting.Retention]

@@ -42,7 +42,7 @@ func (l *Ledger) scanByNumber(ctx context.Context, numbers []uint64, f visitor) 
 	}
 	for _, s := range segments {
 		n, _ := slices.BinarySearch(numbers, s.currentMeta().Last+1)
-		more, err := s.visit(ctx, numbers[:n], f)
+		more, err := l.visit(ctx, s, numbers[:n], f)
 		if err != nil || !more {
 			return err
 		}
@@ -165,15 +165,23 @@ func (s *segment) readBatch(from, last uint64) ([][]byte, error) {
 	return out, err
 }
 
-// entry is an encoded record with its key in the end time index.
-type entry struct{ key, record []byte }
+// pause separates two transactions of a search. It fails if ctx is done.
+func (l *Ledger) pause(ctx context.Context) error {
+	if l.OnPause != nil {
+		l.OnPause(ctx)
+	}
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("ledger: read canceled: %w", err)
+	}
+	return nil
+}
 
 // visit passes the records with the given numbers to f and reports whether f wants more.
-func (s *segment) visit(ctx context.Context, numbers []uint64, f visitor) (more bool, err error) {
+func (l *Ledger) visit(ctx context.Context, s *segment, numbers []uint64, f visitor) (more bool, err error) {
 	for len(numbers) > 0 {
 		part := numbers[:min(len(numbers), readChunk)]
-		if err := ctx.Err(); err != nil {
-			return false, fmt.Errorf("ledger: read canceled: %w", err)
+		if err := l.pause(ctx); err != nil {
+			return false, err
 		}
 		records, err := s.readLeadingRecords(part, readChunkBytes)
 		if err != nil {

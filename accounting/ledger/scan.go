@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"fmt"
 	"math"
 	"slices"
 
@@ -62,8 +61,8 @@ func indexPeriod(tx *transaction, j *job.Job, number []byte) {
 	tx.table(bucketJob).put(key.jobKey(), nil)
 }
 
-// Scan calls f for the selected job records with numbers up to through, until f returns false. Its memory does not grow
-// with their number, and f may block without holding up other readers or the writer.
+// Scan calls f for the selected job records with numbers up to through, until f returns false. It keeps at most a few
+// bits for each record, and f may block without holding up other readers or the writer.
 func (l *Ledger) Scan(ctx context.Context, scan accounting.Scan, through uint64, f func(*job.Job) bool) error {
 	scan.From = max(scan.From, l.retention.Load().Jobs)
 	s := &scanner{ledger: l, scan: scan, through: through}
@@ -99,6 +98,7 @@ type scanner struct {
 // cursor reads one group of one segment.
 type cursor struct {
 	segment *segment
+	sieve   *segmentSieve   // shared by the segment's cursors
 	uids    map[string]bool // encoded; empty for all users
 	next    []byte          // the first unread key of bucketPeriod; nil at the end
 	keys    []sortKey       // read but not consumed
@@ -106,6 +106,10 @@ type cursor struct {
 
 func (s *scanner) open(ctx context.Context) error {
 	all, err := s.ledger.completeSegments()
+	if err != nil {
+		return err
+	}
+	sieve, err := s.ledger.newSieve(&s.scan.Hints)
 	if err != nil {
 		return err
 	}
@@ -122,9 +126,13 @@ func (s *scanner) open(ctx context.Context) error {
 		for _, uid := range prefixes {
 			uids[string(uid)] = true
 		}
+		inSegment := &segmentSieve{sieve: sieve}
+		if len(uids) == 0 && s.scan.IDs == nil {
+			inSegment.skipped = map[uint64]uint64{}
+		}
 		for group, length := range groupLengths {
 			start := append([]byte{byte(group)}, secondsKey(s.scan.From.Unix()-length)...)
-			if err := s.insert(ctx, &cursor{segment: segment, uids: uids, next: start}); err != nil {
+			if err := s.insert(ctx, &cursor{segment: segment, sieve: inSegment, uids: uids, next: start}); err != nil {
 				return err
 			}
 		}
@@ -138,8 +146,13 @@ func (s *scanner) insert(ctx context.Context, c *cursor) error {
 		if c.next == nil {
 			return nil
 		}
-		if err := ctx.Err(); err != nil {
-			return fmt.Errorf("ledger: read canceled: %w", err)
+		if err := s.ledger.pause(ctx); err != nil {
+			return err
+		}
+		if c.sieve.records > warmAfter {
+			if err := c.segment.warm(ctx); err != nil {
+				return err
+			}
 		}
 		if err := s.fill(c); err != nil {
 			return err
@@ -157,18 +170,20 @@ func (s *scanner) fill(c *cursor) error {
 	c.next = nil
 	return c.segment.view(func(tx *transaction) error {
 		read := 0
+		records := tx.table(bucketRecord)
+		maxBytes := c.sieve.bytes + readChunkBytes
 		for k, v := range tx.table(bucketPeriod).from(start) {
 			key, end, uid := (*sortKey)(k[1:]), v[:4], v[4:]
 			if k[0] != start[0] || int(k[0]) != lastGroup && bytes.Compare(key.submit(), to) > 0 {
 				break
 			}
-			if read++; read > maxBatchRecords || len(c.keys) == readChunk {
+			if read++; read > maxBatchRecords || len(c.keys) == readChunk || c.sieve.bytes > maxBytes {
 				c.next = bytes.Clone(k)
 				break
 			}
 			hasUser := len(c.uids) == 0 || c.uids[string(uid)]
 			hasID := s.scan.IDs == nil || s.scan.IDs[key.id()] || s.scan.IDs[key.array()]
-			if hasUser && hasID && bytes.Compare(end, from) >= 0 && key.number() <= s.through {
+			if hasUser && hasID && bytes.Compare(end, from) >= 0 && key.number() <= s.through && !c.sieve.skips(records, key.number()) {
 				c.keys = append(c.keys, *key)
 			}
 		}
@@ -203,10 +218,7 @@ func (s *scanner) visit(ctx context.Context, in *segment, keys []sortKey, f func
 	if err != nil {
 		return false, err
 	}
-	return in.visit(ctx, numbers, func(number uint64, record []byte) (bool, error) {
-		if !mayMention(record, s.scan.Nodes) {
-			return true, nil
-		}
+	return s.ledger.visit(ctx, in, numbers, func(number uint64, record []byte) (bool, error) {
 		j, err := s.ledger.decodeJob(record)
 		if j == nil || !s.scan.Selects(j) {
 			return true, err
@@ -214,13 +226,6 @@ func (s *scanner) visit(ctx context.Context, in *segment, keys []sortKey, f func
 		isHidden, err := s.isHidden(ctx, j, next[number])
 		return err == nil && (isHidden || f(j)), err
 	})
-}
-
-// mayMention reports whether an encoded record may have one of the names, or there are none.
-func mayMention(record []byte, names []string) bool {
-	const maxNames = 64 // searching for more is as slow as decoding
-	isMentioned := func(name string) bool { return bytes.Contains(record, []byte(name)) }
-	return len(names) == 0 || len(names) > maxNames || slices.ContainsFunc(names, isMentioned)
 }
 
 // successors takes keys of bucketJob, and returns by record number the key of the same job's next record.

@@ -179,34 +179,18 @@ func TestScan_ReaderDoesNotHoldUpTheWriter(t *testing.T) {
 	}
 }
 
-// Jobs are found by node name, unless there are too many names.
-func TestScan_SkipsOtherNodes(t *testing.T) {
+func TestScan_PausesAlsoWhileNothingMatches(t *testing.T) {
 	l := openLedger(t, t.TempDir())
-	var list []NumberedRecord
-	for n, nodes := range [][]string{{"n1"}, {"n2"}, {"n3", "n1"}, nil} {
-		j := &job.Job{ID: job.ID(n + 1), State: job.Completed, Owner: &job.Owner{}, Request: &job.Request{}, Times: job.Times{Submit: december, Start: december, End: december + 1000}}
-		if nodes != nil {
-			j.Alloc = &job.Allocation{}
+	fill(t, l, 1, 3*maxBatchRecords, maxBatchRecords)
+	pauses := func(scan accounting.Scan) (n int) {
+		l.OnPause = func(context.Context) { n++ }
+		scan.Hints.Names = []string{"none"}
+		if got := decodedBy(t, l, scan); got != nil {
+			t.Errorf("decoded %d records, want none", len(got))
 		}
-		for _, name := range nodes {
-			j.Alloc.Nodes = append(j.Alloc.Nodes, job.Share{Name: name})
-		}
-		list = append(list, NumberedRecord{uint64(n + 1), accounting.Record{Job: j}})
+		return n
 	}
-	if err := l.Append(4, list); err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct {
-		names []string
-		want  []job.ID
-	}{{[]string{"n1"}, []job.ID{1, 3}}, {[]string{"n2", "n3"}, []job.ID{2, 3}}, {[]string{"n9"}, nil}, {slices.Repeat([]string{"n9"}, 65), []job.ID{1, 2, 3, 4}}} {
-		var got []job.ID
-		err := l.Scan(t.Context(), accounting.Scan{Nodes: c.names}, l.Last(), func(j *job.Job) bool {
-			got = append(got, j.ID)
-			return true
-		})
-		if err != nil || !slices.Equal(got, c.want) {
-			t.Errorf("on %v: %v (%v), want %v", c.names[:1], got, err, c.want)
-		}
+	if all, none := pauses(accounting.Scan{}), pauses(accounting.Scan{To: 1000}); all < none+2 {
+		t.Errorf("a scan of all records paused %d times, and one of none %d times", all, none)
 	}
 }

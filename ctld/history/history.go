@@ -20,6 +20,7 @@ import (
 	"muster/accounting"
 	"muster/accounting/ledger"
 	"muster/api/pb"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/service"
 	"muster/internal/clock"
 	"muster/internal/diskspace"
@@ -101,6 +102,7 @@ func Open(cfg Config) (*Ledger, error) {
 	if l.file, err = ledger.OpenWithCallback(filepath.Join(cfg.Data, ledgerDir), l.onDamage); err != nil {
 		return nil, err
 	}
+	l.file.OnPause = flowcontrol.GiveWay
 	return l, nil
 }
 
@@ -302,6 +304,9 @@ func (l *Ledger) Scan(ctx context.Context, snap *state.Snapshot, scan accounting
 	}
 	through := min(l.Last(), next-1)
 	corrections := snap.Corrections(through + 1)
+	if len(corrections) > 0 { // the file does not know them yet
+		scan.Hints = scan.Hints.WithoutCorrectable()
+	}
 	if match := scan.Match; match != nil {
 		scan.Match = func(j *job.Job) bool { return match(corrections.Apply(j)) }
 	}
@@ -327,6 +332,9 @@ func (l *Ledger) JobsBackward(ctx context.Context, scan service.HistoryScan, f f
 	readDisk := func(yield func(uint64, *job.Job) bool) (err error) {
 		onDisk := ledger.BackwardScan{From: scan.From, To: scan.To, User: scan.User, After: ledger.Position(scan.After), Limit: scan.Limit,
 			MoreTasks: scan.MoreTasks, Array: scan.Array}
+		if scan.Hints != nil {
+			onDisk.Hints = new(scan.Hints.WithoutCorrectable()) // the outbox may hold corrections
+		}
 		next, err = l.file.JobsBackward(ctx, onDisk, func(n uint64, j *job.Job) { yield(n, j) })
 		return err
 	}

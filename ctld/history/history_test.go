@@ -177,11 +177,19 @@ func TestQueries_ApplyCorrectionsThatAreNotStoredYet(t *testing.T) {
 		stored := c.finish()
 		c.store(l)
 		ids := []job.ID{stored, c.finish()}
-		correction := accounting.Correction{CorrectedFields: accounting.CorrectedFields{Comment: new("fixed")}}
+		correction := accounting.Correction{CorrectedFields: accounting.CorrectedFields{Comment: new("fixed"), WCKey: new("key")}}
 		for _, id := range ids {
 			correction.Attempts = append(correction.Attempts, accounting.AttemptOf(c.Snapshot().Job(id)))
 		}
 		c.MustApply(&state.AmendHistory{Correction: correction})
+		found := 0
+		must(t, l.Scan(t.Context(), c.Snapshot(), accounting.Scan{Hints: accounting.Hints{WCKeys: []string{"key"}}}, func(*job.Job) bool {
+			found++
+			return true
+		}))
+		if found != len(ids) {
+			t.Errorf("found %d jobs by their new WCKey, want %d", found, len(ids))
+		}
 		var comments []string
 		must(t, l.Jobs(t.Context(), accounting.Lookup{IDs: ids}, func(j *job.Job) bool {
 			comments = append(comments, j.Request.Comment)

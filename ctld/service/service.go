@@ -230,6 +230,8 @@ type HistoryScan struct {
 	// array.
 	MoreTasks int
 	Array     job.ID // if set, other jobs than this array's may be skipped
+	// Hints may be nil. The records that it skips count toward Limit.
+	Hints *accounting.Hints
 }
 
 // HistoryPosition is a place in the order of Ledger.JobsBackward. The zero value is the beginning.

@@ -71,10 +71,18 @@ func (v Visibility) IsOfFormerUser(j *job.Job) bool {
 	return v.caller != nil && j.Owner.UID == v.caller.Caller.UID && !v.caller.OwnsJob(j)
 }
 
+// OnlyUID returns the caller's UID if the jobs of all other users are hidden.
+func (v Visibility) OnlyUID() (uid uint32, ok bool) {
+	if !v.private || v.accounts != nil || v.node != nil {
+		return 0, false
+	}
+	return v.caller.Caller.UID, true
+}
+
 // Candidates is like snap.Candidates, and may also leave out the jobs that are hidden.
 func (v Visibility) Candidates(snap *state.Snapshot, scope state.JobScope) iter.Seq[*job.Job] {
-	if seesOnlyOwn := v.private && v.accounts == nil && v.node == nil; seesOnlyOwn {
-		scope.Users = state.UserScope(v.caller.Caller.UID).Users
+	if uid, ok := v.OnlyUID(); ok {
+		scope.Users = state.UserScope(uid).Users
 	}
 	return snap.Candidates(scope)
 }

@@ -244,7 +244,8 @@ func (c *jobAmendment) findJobs(ctx context.Context, core service.Core) (out []m
 		if c.owner != nil && len(users) == 0 {
 			users = []string{c.owner.User} // avoids scanning the whole ledger for an unprivileged user
 		}
-		err = core.Ledger().Scan(ctx, c.snap, accounting.Scan{From: c.from, To: c.to, Users: users}, visit)
+		hints := accounting.Hints{Accounts: c.accounts, WCKeys: c.wckey}
+		err = core.Ledger().Scan(ctx, c.snap, accounting.Scan{From: c.from, To: c.to, Users: users, Hints: hints}, visit)
 	}
 	if err != nil {
 		return nil, false, err

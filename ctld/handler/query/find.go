@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/ctld/service"
 	"muster/job"
@@ -16,6 +17,8 @@ const (
 	maxFoundJobs = 10
 	// maxSearchedRecords bounds the history that one search reads, because names have no index there.
 	maxSearchedRecords = 50_000
+	// latestJobRecords is how many records the search for the latest job reads at a time.
+	latestJobRecords = 250
 )
 
 // findJobs finds the caller's jobs by name.
@@ -23,23 +26,36 @@ func findJobs(ctx context.Context, core service.Core, r *service.Request, q *api
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	matches := jobMatches{}
-	scan := service.HistoryScan{User: fmt.Sprint(r.Caller.UID), Limit: maxSearchedRecords}
-	for j := range snap.JobsByUser(r.Caller.UID) {
-		if r.OwnsJob(j) && matches.add(j, q) && q.Name == "" {
+	scan := service.HistoryScan{User: fmt.Sprint(r.Caller.UID), Limit: latestJobRecords}
+	if q.Name != "" {
+		scan.Limit = maxSearchedRecords
+		scan.Hints = &accounting.Hints{Names: []string{q.Name}}
+	}
+	add := func(j *job.Job) {
+		if matches.add(j, q) && q.Name == "" {
 			scan.From = max(scan.From, j.Times.Submit) // a later job cannot have ended before this
 		}
 	}
+	for j := range snap.JobsByUser(r.Caller.UID) {
+		if r.OwnsJob(j) {
+			add(j)
+		}
+	}
 	reply := &api.FoundJobs{}
-	if !q.Unfinished {
+	for read := 0; !q.Unfinished && read < maxSearchedRecords; read += scan.Limit {
 		next, err := core.Ledger().JobsBackward(ctx, scan, func(_ uint64, j *job.Job) {
 			if r.OwnsJob(j) && !j.Imported && snap.Job(j.ID) == nil && !j.Period(0).Continues {
-				matches.add(j, q)
+				add(j)
 			}
 		})
 		if err != nil {
 			return nil, err
 		}
 		reply.IsTruncated = next.Number != 0
+		if !reply.IsTruncated {
+			break
+		}
+		scan.After = next
 	}
 	found := slices.SortedFunc(maps.Values(matches), func(a, b api.FoundJob) int { return cmp.Compare(b.ID, a.ID) })
 	if q.Name == "" {

@@ -68,13 +68,11 @@ func keyOf(j *job.Job) recordKey { return recordKey{accounting.AttemptOf(j), j.A
 // each calls f for the selected records in order, until f returns false.
 func (a *sacctQuery) each(ctx context.Context, f func(*job.Job) bool) error {
 	q := a.q
-	scan := accounting.Scan{From: job.Time(q.From.Unix() * 1000), Nodes: q.Filter.Nodes, Match: a.matches, LatestOnly: !q.Duplicates}
+	scan := accounting.Scan{From: job.Time(q.From.Unix() * 1000), Hints: a.hints(), Match: a.matches, LatestOnly: !q.Duplicates}
 	if q.To != 0 {
 		scan.To = q.To.Add(time.Second) // for final states the end is inclusive
 	}
-	if !q.Filter.NotUser {
-		scan.Users = q.Filter.Users
-	}
+	scan.Users = a.filter.OnlyUsers()
 	live, err := a.liveJobs(ctx)
 	if err != nil {
 		return err
@@ -159,6 +157,24 @@ func (a *sacctQuery) lookUp(ctx context.Context, scan *accounting.Scan, live []*
 	return found, isComplete, nil
 }
 
+// hints returns what all records have for which matches is true.
+func (a *sacctQuery) hints() accounting.Hints {
+	q, f := a.q, &a.q.Filter
+	h := accounting.Hints{
+		Names: f.Names, Accounts: f.Accounts, QOS: f.QOS, Partitions: f.Partitions, Reservations: f.Reservations, Nodes: f.Nodes,
+		Groups: q.Groups, WCKeys: q.WCKeys, MinNodes: q.MinNodes, MaxNodes: q.MaxNodes, MinCPUs: q.MinCPUs, MaxCPUs: q.MaxCPUs,
+	}
+	const passedThrough = 1<<job.Pending | 1<<job.Running | 1<<job.Suspended // a record with any status may have had these
+	if q.ByState && f.States&passedThrough == 0 {
+		for status := range job.StatusResized + 1 {
+			if a.wantsStatus(status) {
+				h.Statuses = append(h.Statuses, status)
+			}
+		}
+	}
+	return h
+}
+
 func (a *sacctQuery) matches(j *job.Job) bool {
 	q := a.q
 	switch {
@@ -200,6 +216,11 @@ func (a *sacctQuery) inWindow(p *job.Period, suspendedAt job.Time) bool {
 	case end < from || end > to:
 		return false
 	}
-	state, flag := p.Status.Split()
-	return flag == 0 && wants(state) || a.q.Filter.Flags&flag != 0
+	return a.wantsStatus(p.Status)
+}
+
+// wantsStatus reports whether the state filter names a status.
+func (a *sacctQuery) wantsStatus(status job.Status) bool {
+	state, flag := status.Split()
+	return flag == 0 && a.q.Filter.States>>state&1 != 0 || a.q.Filter.Flags&flag != 0
 }

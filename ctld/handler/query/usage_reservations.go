@@ -79,7 +79,8 @@ func (u *reservationUsage) addFromRecords(ctx context.Context, sum *accounting.T
 	for j := range u.snap.UnrecordedJobs() {
 		addJob(j)
 	}
-	return u.core.Ledger().Scan(ctx, u.snap, accounting.Scan{From: job.Time(from * 1000), To: job.Time(to * 1000)}, func(j *job.Job) bool {
+	scan := accounting.Scan{From: job.Time(from * 1000), To: job.Time(to * 1000), Hints: accounting.Hints{Reservations: []string{name}}}
+	return u.core.Ledger().Scan(ctx, u.snap, scan, func(j *job.Job) bool {
 		addJob(j)
 		return true
 	})

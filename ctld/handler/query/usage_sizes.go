@@ -58,7 +58,7 @@ func addSelectedJobs(ctx context.Context, core service.Core, snap *state.Snapsho
 	for _, ref := range only.Jobs {
 		ids[ref.ID] = true
 	}
-	scan := accounting.Scan{From: job.Time(u.Begin * 1000), To: job.Time(u.To * 1000), Nodes: only.Nodes}
+	scan := accounting.Scan{From: job.Time(u.Begin * 1000), To: job.Time(u.To * 1000), Hints: accounting.Hints{Nodes: only.Nodes}}
 	if len(only.Jobs) > 0 {
 		scan.IDs = maps.Clone(ids)
 		err := readmodel.LedgerRecords(ctx, core.Ledger(), snap, only.Jobs, func(j *job.Job) bool {

@@ -58,7 +58,7 @@ func busyUntil(e *accounting.Event, jobs []interval) job.Time {
 // load reads the records that are relevant to the period.
 func (h *history) load(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, now job.Time) error {
 	// Rollups take whole seconds, so round the end up.
-	usage, err := ledger.UsageRollup(ctx, h.period.from, h.period.to.Add(time.Second), rollup.AllLive)
+	usage, err := ledger.UsageRollup(ctx, h.period.from, h.period.to.Add(time.Second), rollup.LiveNodes)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,8 @@ func (h *history) load(ctx context.Context, ledger service.Ledger, snap *state.S
 	for j := range snap.UnrecordedJobs() {
 		h.addJob(j)
 	}
-	return ledger.Scan(ctx, snap, accounting.Scan{From: h.period.from, To: h.period.to}, func(j *job.Job) bool {
+	scan := accounting.Scan{From: h.period.from, To: h.period.to, Hints: accounting.Hints{States: []job.State{job.NodeFail}}}
+	return ledger.Scan(ctx, snap, scan, func(j *job.Job) bool {
 		h.addJob(j)
 		return true
 	})

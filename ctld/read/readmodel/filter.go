@@ -118,6 +118,14 @@ func (f *Filter) CandidatesInState(snap *state.Snapshot) iter.Seq[*job.Job] {
 	return f.visibility.Candidates(snap, scope)
 }
 
+// OnlyUsers returns the names or UIDs of the only users whose jobs can pass Match, or nil if any user's can.
+func (f *Filter) OnlyUsers() []string {
+	if uid, ok := f.visibility.OnlyUID(); ok {
+		return []string{strconv.FormatUint(uint64(uid), 10)}
+	}
+	return f.scope().Users
+}
+
 func (f *Filter) scope() state.JobScope {
 	scope := state.JobScope{Names: f.q.Names, NotPending: len(f.nodes) > 0}
 	if !f.q.NotUser {

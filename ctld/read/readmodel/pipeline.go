@@ -67,6 +67,7 @@ func (p *Pipelines) LinkAll(j *job.Job) error {
 	scan := accounting.Scan{From: j.Times.Submit, Users: []string{strconv.FormatUint(uint64(j.Owner.UID), 10)}, Match: func(other *job.Job) bool {
 		return pipeline.HasLinks(other) && other.Owner.UID == j.Owner.UID && other.Owner.User == j.Owner.User
 	}}
+	scan.Hints.HasLinks = true
 	return p.jobs.core.Ledger().Scan(p.ctx, p.jobs.snap, scan, func(other *job.Job) bool {
 		p.Link(other)
 		return true
