@@ -28,6 +28,10 @@ const (
 	// searchLifetimePerJob makes a result last about 100 times as long as it took to find.
 	searchLifetimePerJob = 25 * time.Microsecond
 	maxSharedSearches    = 256
+	// searchesPerListing is how often the jobs are searched for a client that pages through all of them without delay.
+	searchesPerListing = 8
+	// maxUpcomingRows bounds the rows that are kept for the next pages of all clients.
+	maxUpcomingRows = 500_000
 )
 
 func jobListMethods() []service.Method {
@@ -43,17 +47,24 @@ func jobListMethods() []service.Method {
 type jobSearcher struct {
 	history    *jobHistory
 	selections *searchCache[selectionKey, *jobSelection]
+	// upcoming holds the rows that follow a cursor. Each entry serves one request.
+	upcoming *searchCache[selectionKey, *jobSelection]
 }
 
 // selectionKey identifies the searches that have the same result.
 type selectionKey struct {
 	search    v1.JobSearch
 	isPrivate bool
+	hasRole   bool
 	caller    api.JobOwner // set only if the result depends on the caller
 }
 
 func newJobSearcher(window int) *jobSearcher {
-	return &jobSearcher{history: newJobHistory(window), selections: newSearchCache[selectionKey, *jobSelection](maxSharedSearches)}
+	return &jobSearcher{
+		history:    newJobHistory(window),
+		selections: newSearchCache[selectionKey, *jobSelection](maxSharedSearches),
+		upcoming:   newSearchCache[selectionKey, *jobSelection](maxUpcomingRows),
+	}
 }
 
 func (s *jobSearcher) list(ctx context.Context, core service.Core, r *service.Request, search *v1.JobSearch) (*v1.List[v1.JobSummary], error) {
@@ -91,18 +102,11 @@ func (s *jobSearcher) search(ctx context.Context, core service.Core, r *service.
 	if err != nil {
 		return nil, err
 	}
-	key := selectionKey{search: *search, isPrivate: !filter.visibility.SeesAll() || !filter.usage.SeesAll()}
+	key := selectionKey{search: *search, isPrivate: !filter.visibility.SeesAll() || !filter.usage.SeesAll(), hasRole: r.Caller.HasRole()}
 	if key.isPrivate || search.Mine {
 		key.caller = api.JobOwner{User: r.Caller.User, UID: r.Caller.UID}
 	}
-	lifetime := time.Duration(snap.JobCount()) * searchLifetimePerJob
-	if snap.JobCount() < shareSearchesFrom || !r.Caller.HasRole() {
-		lifetime = 0
-	}
-	selection, err := s.selections.get(key, core.Now(), lifetime, func() (*jobSelection, int, error) {
-		selection, err := s.selectJobs(ctx, core, snap, filter)
-		return selection, 1, err
-	})
+	selection, err := s.selectPage(ctx, core, snap, filter, key)
 	if err != nil {
 		return nil, err
 	}
@@ -129,16 +133,67 @@ func (s *jobSearcher) search(ctx context.Context, core service.Core, r *service.
 	return &found, nil
 }
 
+// selectPage returns the page that a search asks for, which may be shared with other requests.
+func (s *jobSearcher) selectPage(ctx context.Context, core service.Core, snap *state.Snapshot, filter *jobFilter, key selectionKey) (*jobSelection, error) {
+	now := core.Now()
+	limit := key.search.Limit
+	lifetime := time.Duration(snap.JobCount()) * searchLifetimePerJob
+	if snap.JobCount() < shareSearchesFrom {
+		return s.selectJobs(ctx, core, snap, filter, limit)
+	}
+	if key.search.Cursor == "" {
+		if !key.hasRole {
+			lifetime = 0
+		}
+		return s.selections.get(key, now, lifetime, func() (*jobSelection, int, error) {
+			selection, err := s.selectJobs(ctx, core, snap, filter, limit)
+			return selection, 1, err
+		})
+	}
+	// A search visits all jobs, so it finds a fixed share of them for the next pages. Otherwise the cost of a listing
+	// would be quadratic.
+	entry, ok := s.upcoming.take(key, now)
+	if !ok {
+		found, err := s.selectJobs(ctx, core, snap, filter, max(limit, snap.JobCount()/searchesPerListing/limit*limit))
+		if err != nil {
+			return nil, err
+		}
+		entry = searchCacheEntry[*jobSelection]{value: found, cost: maxJobPageSize + len(found.page) + len(found.reruns), expires: now.Add(lifetime)}
+	}
+	page, rest := entry.value.cut(limit)
+	if rest != nil && rest.historyErr == nil {
+		key.search.Cursor = page.table.NextCursor
+		entry.value = rest
+		s.upcoming.put(key, now, entry)
+	}
+	return page, nil
+}
+
 // jobSelection is the result of a search. A cached one lacks table.Jobs, and is immutable.
 type jobSelection struct {
 	table      pages.JobTable
 	page       []rankedJob
+	window     service.HistoryPosition
 	reruns     latestReruns
 	historyErr error // if set, finished jobs may be missing
 }
 
-func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *state.Snapshot, filter *jobFilter) (*jobSelection, error) {
-	pager, err := newJobPager(filter.search)
+// cut splits a selection after n rows. rest is nil if no more follow.
+func (s *jobSelection) cut(n int) (first, rest *jobSelection) {
+	if len(s.page) <= n {
+		return s, nil
+	}
+	first, rest = new(*s), new(*s)
+	first.page = s.page[:n]
+	first.table.NextCursor = jobCursor{Window: s.window, After: s.page[n-1].rank}.encode()
+	rest.page = s.page[n:]
+	rest.table.Offset += n
+	return first, rest
+}
+
+// selectJobs returns up to size rows that follow the cursor of a search.
+func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *state.Snapshot, filter *jobFilter, size int) (*jobSelection, error) {
+	pager, err := newJobPager(filter.search, size)
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +263,7 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 	list.Offset = pager.skipped
 	page, next := pager.finish(older)
 	list.NextCursor = next
-	return &jobSelection{table: list, page: page, reruns: reruns, historyErr: historyErr}, nil
+	return &jobSelection{table: list, page: page, window: pager.cursor.Window, reruns: reruns, historyErr: historyErr}, nil
 }
 
 // liveCandidates yields the jobs of the state that may match, using an index if possible.

@@ -1,6 +1,9 @@
 package views
 
 import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -206,6 +209,26 @@ func (f *jobFilter) onlyUser() string {
 		return strconv.FormatUint(uint64(f.caller.Caller.UID), 10)
 	}
 	return f.search.User
+}
+
+// hints returns what the records have in common that can affect the result. digest identifies the hints other than the
+// node, and is zero if there are none.
+func (f *jobFilter) hints() (h *accounting.Hints, digest [sha256.Size]byte) {
+	// A repeat matters even if it does not match: it replaces an earlier record, or is shown as the rerun of one.
+	h = &accounting.Hints{KeepsRepeats: true, Accounts: slices.Sorted(maps.Keys(f.accounts))}
+	if f.id.ID == 0 {
+		h.Text = f.text
+	}
+	if f.search.Partition != "" {
+		h.Partitions = []string{f.search.Partition}
+	}
+	if f.search.Node != "" {
+		h.Nodes = []string{f.search.Node}
+	}
+	if len(h.Text)+len(h.Accounts)+len(h.Partitions) > 0 {
+		digest = sha256.Sum256(fmt.Appendf(nil, "%q %q %q", h.Text, h.Accounts, h.Partitions))
+	}
+	return h, digest
 }
 
 // matches applies all filters except the state, the node and the reason.

@@ -2,8 +2,8 @@ package views
 
 import (
 	"context"
+	"crypto/sha256"
 	"slices"
-	"sync"
 	"time"
 
 	"muster/accounting"
@@ -34,6 +34,8 @@ type historyKey struct {
 	scan        service.HistoryScan
 	node        string
 	mergesTasks bool
+	// narrowedBy identifies the further filters by which records are skipped, or is zero.
+	narrowedBy [sha256.Size]byte
 }
 
 // historyRows holds the latest record of each job in a window, without regard to private_data.
@@ -67,9 +69,14 @@ func (h *jobHistory) read(ctx context.Context, core service.Core, filter *jobFil
 
 func (h *jobHistory) scan(ctx context.Context, core service.Core, filter *jobFilter, key historyKey) (historyRows, error) {
 	minJobAge := time.Duration(core.Snapshot().Cluster().Timers.MinJobAge) * time.Second
+	if whole, ok := h.cache.lookup(key, core.Now()); ok { // as while a user types into the search field
+		return whole, nil
+	}
+	scan := key.scan
+	scan.Hints, key.narrowedBy = filter.hints()
 	return h.cache.get(key, core.Now(), min(historyLifetime, minJobAge/2), func() (historyRows, int, error) {
 		var rows finalRows
-		next, err := core.Ledger().JobsBackward(ctx, key.scan, func(number uint64, j *job.Job) {
+		next, err := core.Ledger().JobsBackward(ctx, scan, func(number uint64, j *job.Job) {
 			if filter.matchesNode(j) && j.Times.End >= key.scan.From && (key.scan.To == 0 || j.Times.End < key.scan.To) {
 				rows.add(number, j)
 			}
@@ -150,66 +157,4 @@ func (f *finalRows) add(number uint64, j *job.Job) {
 	}
 	f.index[row.identity()] = len(f.list)
 	f.list = append(f.list, row)
-}
-
-// searchCache shares the results of expensive reads for a short time. It is safe for concurrent use.
-type searchCache[Key comparable, Value any] struct {
-	maxCost int
-
-	mu      sync.Mutex
-	entries map[Key]searchCacheEntry[Value]
-	cost    int // of all entries
-}
-
-type searchCacheEntry[Value any] struct {
-	value   Value
-	cost    int
-	expires job.Time
-}
-
-func newSearchCache[Key comparable, Value any](maxCost int) *searchCache[Key, Value] {
-	return &searchCache[Key, Value]{maxCost: maxCost, entries: map[Key]searchCacheEntry[Value]{}}
-}
-
-// get returns the cached value of key, or else computes and caches it. A lifetime of 0 bypasses the cache.
-func (c *searchCache[Key, Value]) get(key Key, now job.Time, lifetime time.Duration, compute func() (value Value, cost int, err error)) (Value, error) {
-	c.mu.Lock()
-	entry, ok := c.entries[key]
-	c.mu.Unlock()
-	if ok && lifetime > 0 && now < entry.expires {
-		return entry.value, nil
-	}
-	value, cost, err := compute()
-	if err != nil {
-		var none Value
-		return none, err
-	}
-	if lifetime > 0 {
-		c.put(key, now, searchCacheEntry[Value]{value: value, cost: cost, expires: now.Add(lifetime)})
-	}
-	return value, nil
-}
-
-// put stores an entry. It evicts the expired entries, and then arbitrary entries until the new entry fits.
-func (c *searchCache[Key, Value]) put(key Key, now job.Time, entry searchCacheEntry[Value]) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for other, old := range c.entries {
-		if other == key || old.expires <= now {
-			c.evict(other)
-		}
-	}
-	for other := range c.entries {
-		if c.cost+entry.cost <= c.maxCost {
-			break
-		}
-		c.evict(other)
-	}
-	c.entries[key] = entry
-	c.cost += entry.cost
-}
-
-func (c *searchCache[Key, Value]) evict(key Key) {
-	c.cost -= c.entries[key].cost
-	delete(c.entries, key)
 }

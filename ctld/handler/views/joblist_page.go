@@ -119,7 +119,7 @@ type jobPager struct {
 	cutoff     jobRank     // if set, later jobs cannot be on the page
 }
 
-func newJobPager(search *v1.JobSearch) (*jobPager, error) {
+func newJobPager(search *v1.JobSearch, size int) (*jobPager, error) {
 	sortKey, isDescending := strings.CutPrefix(search.Sort, "-")
 	if search.Sort != "" && !slices.Contains(jobSortKeys, sortKey) {
 		return nil, api.Errorf(api.ErrInvalid, "cannot sort by %.64q; use %s", search.Sort, strings.Join(jobSortKeys, ", "))
@@ -128,7 +128,7 @@ func newJobPager(search *v1.JobSearch) (*jobPager, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &jobPager{sortKey: sortKey, direction: 1, size: search.Limit, cursor: cursor}
+	p := &jobPager{sortKey: sortKey, direction: 1, size: size, cursor: cursor}
 	if isDescending {
 		p.direction = -1
 	}
@@ -136,7 +136,7 @@ func newJobPager(search *v1.JobSearch) (*jobPager, error) {
 }
 
 // candidatePages is how many pages of candidates accumulate before they are trimmed.
-const candidatePages = 8
+const candidatePages = 3
 
 func (p *jobPager) add(row *jobRow) {
 	p.total++
