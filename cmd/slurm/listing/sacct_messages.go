@@ -157,11 +157,15 @@ func printColumns(in *cli.Invocation, words []string, columns, width int) {
 
 // printScripts implements --batch-script and --env-vars.
 func (o *sacctOptions) printScripts(in *cli.Invocation) int {
-	var list api.JobList
+	type selectedJob struct {
+		id    job.ID
+		label string
+	}
+	var jobs []selectedJob
 	code := o.streamJobs(in, func(part *api.JobList) {
 		for _, r := range part.Jobs {
 			if r.Period.Status != job.StatusResized {
-				list.Jobs = append(list.Jobs, r)
+				jobs = append(jobs, selectedJob{r.ID, string(format.AppendJobID(nil, &r))})
 			}
 		}
 	})
@@ -173,22 +177,21 @@ func (o *sacctOptions) printScripts(in *cli.Invocation) int {
 		return in.ReportRPCError("slurmdb_jobs_get", err)
 	}
 	defer c.Close()
-	for i := range list.Jobs {
-		r := &list.Jobs[i]
-		title := fmt.Sprintf("Batch Script for %s", format.AppendJobID(nil, r))
+	for _, j := range jobs {
+		title := fmt.Sprintf("Batch Script for %s", j.label)
 		if o.envVars {
-			title = fmt.Sprintf("Environment used for %s (must be batch to display)", format.AppendJobID(nil, r))
+			title = fmt.Sprintf("Environment used for %s (must be batch to display)", j.label)
 		}
 		if !o.noHeader {
 			fmt.Fprintf(in.Stdout, "%s\n%s\n", title, strings.Repeat("-", 80))
 		}
 		var reply api.ScriptReply
-		err := api.MethodScript.Invoke(c, &api.ScriptRequest{Job: api.JobRef{ID: r.ID}, Environment: o.envVars}, &reply)
+		err := api.MethodScript.Invoke(c, &api.ScriptRequest{Job: api.JobRef{ID: j.id}, Environment: o.envVars}, &reply)
 		switch {
 		case err != nil:
 			fmt.Fprintln(in.Stdout, "NONE")
 			if e := new(api.Error); !errors.As(err, &e) || e.Kind != api.ErrNotFound { // the script may exist but could not be read
-				in.Errorf("job %s: %v", format.AppendJobID(nil, r), err)
+				in.Errorf("job %s: %v", j.label, err)
 				code = 1
 			}
 		case o.envVars:

@@ -3,6 +3,7 @@ package listing
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"os"
 	"os/signal"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 
 	"muster/api"
 	"muster/cmd/slurm/cli"
+	"muster/slurm"
 	"muster/slurm/dataparser"
 	"muster/slurm/format"
 )
@@ -28,6 +30,12 @@ func (o *sacctOptions) list(in *cli.Invocation) int {
 		buf = o.table.AppendHeader(buf)
 	}
 	var x *format.Context
+	printJob := func(r *api.JobRecord) {
+		for _, row := range o.rows(r) {
+			buf = o.table.AppendRow(buf[:0], x, &row)
+			in.Stdout.Write(buf)
+		}
+	}
 	return o.streamJobs(in, func(list *api.JobList) {
 		if x == nil {
 			x = in.FormatContext(list.Now, list.Cluster, false)
@@ -37,18 +45,37 @@ func (o *sacctOptions) list(in *cli.Invocation) int {
 		}
 		in.ApplyBitstrLen(list.Jobs)
 		for i := range list.Jobs {
-			jobs := []*api.JobRecord{&list.Jobs[i]}
-			if o.arrays {
-				jobs = format.SplitArrays(jobs)
+			if !o.arrays {
+				printJob(&list.Jobs[i])
+				continue
 			}
-			for _, r := range jobs {
-				for _, row := range o.rows(r) {
-					buf = o.table.AppendRow(buf[:0], x, &row)
-					in.Stdout.Write(buf)
-				}
+			for task := range pendingTaskRecords(&list.Jobs[i]) {
+				printJob(task)
 			}
 		}
 	})
+}
+
+// pendingTaskRecords yields a record for each pending task that r stands for, or else r itself. A record is valid until
+// the next, because an array may have a million tasks.
+func pendingTaskRecords(r *api.JobRecord) iter.Seq[*api.JobRecord] {
+	return func(yield func(*api.JobRecord) bool) {
+		tasks := slurm.PendingTaskSet(&r.Array)
+		if tasks == nil {
+			yield(r)
+			return
+		}
+		split := *r
+		split.Array.Pending = ""
+		split.Array.AllPending = nil
+		for task := range tasks.All {
+			split.Array.Task = uint32(task)
+			if !yield(&split) {
+				return
+			}
+			split.Times.Planned, split.SchedNodes = 0, "" // the plan is that of the next task
+		}
+	}
 }
 
 // printDocument prints the jobs as JSON or YAML. After a failure the document is invalid, so that no program mistakes a
