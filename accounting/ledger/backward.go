@@ -49,12 +49,12 @@ type chunk struct {
 }
 
 // add reads the record at a position, unless the chunk is full. It reports whether it did.
-func (c *chunk) add(records *table, position Position) bool {
+func (c *chunk) add(records *descender, position Position) bool {
 	c.hasMore = len(c.entries) == readChunk || c.bytes >= readChunkBytes
 	if c.hasMore {
 		return false
 	}
-	record := records.get(uint64Key(position.Number))
+	record := records.getNumber(position.Number)
 	if record == nil {
 		records.tx.fail("an index refers to missing record %d", position.Number)
 	}
@@ -108,12 +108,14 @@ func (l *Ledger) JobsBackward(ctx context.Context, scan BackwardScan, f func(uin
 				if scan.Limit <= 0 {
 					return position, nil
 				}
-				if e.array != 0 && arrays[e.array] && scan.MoreTasks > 0 {
+				if arrays[e.array] && scan.MoreTasks > 0 {
 					scan.MoreTasks--
 				} else {
 					scan.Limit--
 				}
-				arrays[e.array] = true
+				if e.array != 0 {
+					arrays[e.array] = true
+				}
 				position = e.position
 				if e.record == nil {
 					continue
@@ -157,7 +159,7 @@ func (s *segment) readBackward(scan *BackwardScan, position Position, c *chunk) 
 		position = Position{End: scan.To}
 	}
 	return s.view(func(tx *transaction) error {
-		records := tx.table(bucketRecord)
+		records := tx.table(bucketRecord).descender()
 		start := slices.Concat(prefix, uint64Key(uint64(position.End)), uint64Key(position.Number))
 		for indexKey := range tx.table(bucket).before(start) {
 			key, ok := bytes.CutPrefix(indexKey, prefix)
@@ -180,7 +182,7 @@ func (s *segment) readArrayBackward(array job.ID, position Position, c *chunk) e
 		position.Number++ // the position precedes the segment's records
 	}
 	return s.view(func(tx *transaction) error {
-		records := tx.table(bucketRecord)
+		records := tx.table(bucketRecord).descender()
 		prefix := idKey(array)
 		for key := range tx.table(bucketArray).before(slices.Concat(prefix, uint64Key(position.Number))) {
 			if !bytes.HasPrefix(key, prefix) || !c.add(records, Position{Number: numberAtEnd(key)}) {

@@ -157,6 +157,38 @@ func (t *table) get(key []byte) []byte {
 	return nil
 }
 
+// descender reads a table whose keys are consecutive numbers, in an order that is mostly descending.
+type descender struct {
+	*table
+	cursor *bolt.Cursor
+	at     uint64 // the cursor's key, or 0
+}
+
+func (t *table) descender() *descender { return &descender{table: t} }
+
+// getNumber is like get. It steps to a key that is just below the last, which is several times faster than a search.
+func (d *descender) getNumber(n uint64) []byte {
+	const maxSteps = 8
+	if d.tx.err != nil {
+		return nil
+	}
+	var key, value []byte
+	if n < d.at && d.at-n <= maxSteps {
+		for range d.at - n {
+			key, value = d.cursor.Prev()
+		}
+	} else {
+		d.cursor = d.bucket.Cursor()
+		key, value = d.cursor.Seek(uint64Key(n))
+	}
+	if len(key) != 8 || binary.BigEndian.Uint64(key) != n {
+		d.at = 0
+		return d.get(uint64Key(n))
+	}
+	d.at = n
+	return d.verify(key, value).payload
+}
+
 // from returns an iterator over the keys and payloads at or after start, which may be nil. The
 // table must not be modified during the iteration.
 func (t *table) from(start []byte) func(yield func(key, payload []byte) bool) {
