@@ -2,8 +2,11 @@ package accounting
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
+
+	"muster/internal/wire"
 )
 
 // Change inserts, replaces or deletes one registry record. Exactly one of Account, User, Assoc,
@@ -29,8 +32,8 @@ type Change struct {
 // validated after the last change.
 func (r *Registry) With(changes []Change) (*Registry, error) {
 	next := &Registry{
-		Serial: r.Serial + 1, Accounts: slices.Clone(r.Accounts), Users: slices.Clone(r.Users),
-		Assocs: slices.Clone(r.Assocs), QOS: slices.Clone(r.QOS), Resources: slices.Clone(r.Resources), Deleted: slices.Clone(r.Deleted),
+		Serial: r.Serial + 1, Accounts: slices.Clone(r.Accounts), Users: cloneWithRoom(r.Users),
+		Assocs: cloneWithRoom(r.Assocs), QOS: slices.Clone(r.QOS), Resources: slices.Clone(r.Resources), Deleted: slices.Clone(r.Deleted),
 		Removed: slices.Clone(r.Removed),
 	}
 	for i := range changes {
@@ -38,8 +41,80 @@ func (r *Registry) With(changes []Change) (*Registry, error) {
 			return nil, err
 		}
 	}
-	next.buildIndex()
+	if r.byAccount != nil && !slices.ContainsFunc(changes, r.affectsOthers) {
+		next.updateIndex(r, changes)
+		if next.isValidAfter(changes) {
+			return next, nil
+		}
+	} else {
+		next.buildIndex()
+	}
 	return next, next.validate()
+}
+
+// affectsOthers reports whether c could make another record invalid, or change what holds for the registry as a whole.
+// Adding or changing a user or a user's association, which sites do one by one for thousands of them, does not.
+func (r *Registry) affectsOthers(c Change) bool {
+	a := c.Assoc
+	switch {
+	case c.Delete || c.Account != nil || c.Deleted != nil || c.Removed != nil:
+		return true
+	case c.User != nil:
+		return false
+	case a == nil || a.User == "" || len(a.GuaranteedTRES) > 0 || len(a.Groups) > 0 || len(a.Limits.Budget) > 0:
+		return true
+	}
+	old := r.Assoc(a.Account, a.User, a.Partition)
+	return old != nil && len(old.Limits.Budget) > 0
+}
+
+// isValidAfter is like validate for a registry that was valid before changes of which none affectsOthers.
+func (r *Registry) isValidAfter(changes []Change) bool {
+	return !slices.ContainsFunc(changes, func(c Change) bool {
+		if c.User != nil {
+			return r.validateUser(c.User) != nil
+		}
+		return r.validateAssoc(c.Assoc) != nil
+	})
+}
+
+// Entity is a record in one of the registry's sorted lists.
+type Entity interface {
+	comparable
+	entity
+	wire.Message
+}
+
+// Differences yields the records that only one of two versions of a list has, and whether that is next. It reads no
+// record that both share.
+func Differences[E Entity](old, next []E) iter.Seq2[E, bool] {
+	return func(yield func(E, bool) bool) {
+		for i, k := 0, 0; i < len(old) || k < len(next); {
+			switch {
+			case i < len(old) && k < len(next) && old[i] == next[k]:
+				i++
+				k++
+			case k == len(next) || i < len(old) && compareEntities(old[i], next[k]) <= 0:
+				if !yield(old[i], false) {
+					return
+				}
+				i++
+			default:
+				if !yield(next[k], true) {
+					return
+				}
+				k++
+			}
+		}
+	}
+}
+
+// cloneWithRoom copies a long list so that a few insertions do not copy it again.
+func cloneWithRoom[E any](list []E) []E {
+	if len(list) == 0 {
+		return nil
+	}
+	return append(make([]E, 0, len(list)+4), list...)
 }
 
 func (r *Registry) applyChange(c *Change) error {
@@ -103,11 +178,8 @@ func (r *Registry) validate() error {
 		}
 	}
 	for _, u := range r.Users {
-		if u.DefaultAccount != "" && !r.IsMember(u.Name, u.DefaultAccount) {
-			return fmt.Errorf("user %s is not a member of their default account %s", u.Name, u.DefaultAccount)
-		}
-		if u.DefaultWCKey != "" && !slices.Contains(u.WCKeys, u.DefaultWCKey) {
-			return fmt.Errorf("user %s does not have their default wckey %s", u.Name, u.DefaultWCKey)
+		if err := r.validateUser(u); err != nil {
+			return err
 		}
 	}
 	for _, a := range r.Assocs {
@@ -123,6 +195,16 @@ func (r *Registry) validate() error {
 		}
 	}
 	return r.validateGuarantees()
+}
+
+func (r *Registry) validateUser(u *User) error {
+	switch {
+	case u.DefaultAccount != "" && !r.IsMember(u.Name, u.DefaultAccount):
+		return fmt.Errorf("user %s is not a member of their default account %s", u.Name, u.DefaultAccount)
+	case u.DefaultWCKey != "" && !slices.Contains(u.WCKeys, u.DefaultWCKey):
+		return fmt.Errorf("user %s does not have their default wckey %s", u.Name, u.DefaultWCKey)
+	}
+	return nil
 }
 
 // IsMember reports whether user has an association with the account, for any partition.

@@ -1,7 +1,9 @@
 package accounting
 
 import (
+	"maps"
 	"slices"
+	"sort"
 	"strings"
 
 	"muster/partition"
@@ -240,6 +242,33 @@ func (r *Registry) buildIndex() {
 		}
 		r.hasBudgets = r.hasBudgets || len(a.Limits.Budget) > 0
 		r.hasGroups = r.hasGroups || len(a.Groups) > 0
+	}
+	r.forJobs = r.withRemoved()
+}
+
+// updateIndex is like buildIndex for the result of changes to old, of which none affectsOthers. It reads only the
+// associations that have changed.
+func (r *Registry) updateIndex(old *Registry, changes []Change) {
+	r.hasBudgets, r.hasGroups = old.hasBudgets, old.hasGroups
+	r.children = maps.Clone(old.children)
+	r.byAccount = make(map[string][]*Association, len(r.Accounts))
+	isChanged := map[string]bool{}
+	for _, c := range changes {
+		if c.Assoc != nil {
+			isChanged[c.Assoc.Account] = true
+		}
+	}
+	for rest := r.Assocs; len(rest) > 0; {
+		account := rest[0].Account
+		n := len(old.byAccount[account])
+		if isChanged[account] {
+			n = sort.Search(len(rest), func(i int) bool { return rest[i].Account != account })
+			firstUser := sort.Search(n, func(i int) bool { return rest[i].User != "" })
+			children := old.children[account]
+			firstAccount := sort.Search(len(children), func(i int) bool { return children[i].User == "" })
+			r.children[account] = slices.Concat(rest[firstUser:n], children[firstAccount:])
+		}
+		r.byAccount[account], rest = rest[:n], rest[n:]
 	}
 	r.forJobs = r.withRemoved()
 }

@@ -35,7 +35,8 @@ func (c *UpdateRegistry) apply(m *Machine) Result {
 	if reason := m.checkDeletable(c.Changes); reason != "" {
 		return Result{Code: InUse, Text: reason}
 	}
-	if m.work.Version() >= 2 {
+	deletes := slices.ContainsFunc(c.Changes, func(c accounting.Change) bool { return c.Delete })
+	if m.work.Version() >= 2 && (deletes || len(next.Removed) > 0) {
 		next = next.Retaining(old, m.work.HasJobs)
 	}
 	m.setRegistry(next)

@@ -60,23 +60,14 @@ func (s *Snapshot) Rules() *accounting.Rules {
 // setRegistry replaces the registry and updates the state hash. Unchanged records are the same
 // pointers in both registries and are not hashed again.
 func (t *tables) setRegistry(next *accounting.Registry) {
-	old := registryRecords(t.work.registry)
-	added := map[wire.Message]bool{}
-	for _, r := range registryRecords(next) {
-		added[r] = true
-	}
-	for _, r := range old {
-		if added[r] {
-			delete(added, r)
-			continue
-		}
-		t.work.hash.sub(t.hasher.hashRecord(tableRegistry, 0, &registryRecord{r}))
-	}
-	for _, r := range registryRecords(next) {
-		if added[r] {
-			t.work.hash.add(t.hasher.hashRecord(tableRegistry, 0, &registryRecord{r}))
-		}
-	}
+	old := t.work.registry
+	rehashList(t, old.Accounts, next.Accounts)
+	rehashList(t, old.Users, next.Users)
+	rehashList(t, old.QOS, next.QOS)
+	rehashList(t, old.Resources, next.Resources)
+	rehashList(t, old.Deleted, next.Deleted)
+	rehashList(t, old.Removed, next.Removed)
+	rehashList(t, old.Assocs, next.Assocs)
 	if t.work.registry.Serial > 0 {
 		t.work.hash.sub(t.hasher.hashRecord(tableRegistry, 1, serialRecord(t.work.registry)))
 	}
@@ -84,6 +75,18 @@ func (t *tables) setRegistry(next *accounting.Registry) {
 	t.work.registry = next
 	t.invalidateAbsoluteLimits()
 	t.invalidateAccountUsage()
+}
+
+// rehashList updates the state hash for the differences between two versions of one of the registry's lists.
+func rehashList[E accounting.Entity](t *tables, old, next []E) {
+	for record, isAdded := range accounting.Differences(old, next) {
+		hash := t.hasher.hashRecord(tableRegistry, 0, &registryRecord{record})
+		if isAdded {
+			t.work.hash.add(hash)
+		} else {
+			t.work.hash.sub(hash)
+		}
+	}
 }
 
 // serialRecord returns the record under which the registry's serial number is hashed and stored.

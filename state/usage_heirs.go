@@ -37,9 +37,9 @@ func (t *tables) pruneUsage(old *accounting.Registry) {
 		switch {
 		case row.QOS != "":
 			return registry.LookupQOS(row.QOS) == nil
-		case registry.Assoc(row.Account, row.User, row.Partition) != nil:
+		case keepsRows && (row.Imported || !registry.IsImplicit(holder)): // for most rows, this takes no search
 			return false
-		case keepsRows && (row.Imported || !registry.IsImplicit(holder)):
+		case registry.Assoc(row.Account, row.User, row.Partition) != nil:
 			return false
 		case keepsRows || old.IsImplicit(holder):
 			heir := registry.HolderFor("", row.User, "")
