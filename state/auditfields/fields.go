@@ -2,6 +2,7 @@ package auditfields
 
 import (
 	"fmt"
+	"reflect"
 	"strconv"
 	"strings"
 
@@ -198,13 +199,39 @@ func Job(j *job.Job) []Field {
 	return append(jobStateFields(j), requestFields(j.Request)...)
 }
 
-// JobChange returns the audited fields of a job before and after a change. It omits those of the
-// request if both records share it, since long node lists are expensive to format.
+// JobChange returns the audited fields of a job before and after a change. It omits those of the request that have
+// kept their value, since formatting them all would be most of the cost of an update.
 func JobChange(before, after *job.Job) (oldFields, newFields []Field) {
-	if before != nil && before.Request == after.Request {
-		return jobStateFields(before), jobStateFields(after)
+	if before == nil {
+		return nil, Job(after)
 	}
-	return Job(before), Job(after)
+	oldFields, newFields = jobStateFields(before), jobStateFields(after)
+	if before.Request == after.Request {
+		return oldFields, newFields
+	}
+	for i := range field.All {
+		f := &field.All[i]
+		if !isAudited(f) {
+			continue
+		}
+		if was, is := f.In(before.Request), f.In(after.Request); !isSameValue(was, is) {
+			oldFields = append(oldFields, Field{f.Update, formatValue(was)})
+			newFields = append(newFields, Field{f.Update, formatValue(is)})
+		}
+	}
+	return oldFields, newFields
+}
+
+func isSameValue(a, b any) bool {
+	if text, ok := a.(string); ok {
+		return text == b
+	}
+	return reflect.DeepEqual(a, b)
+}
+
+// isAudited reports whether an update can change f, except for the account and QOS, which are audited as resolved.
+func isAudited(f *field.Field) bool {
+	return f.Value != nil && f.Update != "" && f.Update != "Account" && f.Update != "QOS"
 }
 
 func jobStateFields(j *job.Job) []Field {
@@ -234,10 +261,10 @@ func fixedPriority(j *job.Job) string {
 	return ""
 }
 
-// requestFields returns what an update can change in r, except for the account and QOS, which are audited as resolved.
+// requestFields returns the audited fields of r.
 func requestFields(r *job.Request) (fields []Field) {
 	for i := range field.All {
-		if f := &field.All[i]; f.Value != nil && f.Update != "" && f.Update != "Account" && f.Update != "QOS" {
+		if f := &field.All[i]; isAudited(f) {
 			fields = append(fields, Field{f.Update, formatValue(f.In(r))})
 		}
 	}
