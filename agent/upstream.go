@@ -438,7 +438,9 @@ func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method a
 		}
 		if reply.End == nil && len(reply.Chunk) == 0 {
 			limit = max(limit, responseTimeout)
-			timeout.Reset(limit)
+			if method.LongPoll || !relayed { // otherwise no other controller can take over, so it is better to wait
+				timeout.Reset(limit)
+			}
 			// The client of a long poll only needs to know that it is being served. More would fill the socket of one
 			// that is suspended.
 			if method.LongPoll && hadKeepalive {

@@ -121,6 +121,13 @@ type CancelRequest struct {
 	Cron         bool        `wire:"15"` // include scrontab jobs
 }
 
+// MaxJobsInRequest is the number of jobs that one request may name. The commands divide a longer list.
+const MaxJobsInRequest = 10_000
+
+// JobsInPart is the number of jobs for which a command requests a change other than canceling at once. It is small enough
+// for the command to show progress, and to say where it has stopped.
+const JobsInPart = 1000
+
 // CancelReply holds the outcome for each selected job.
 type CancelReply struct {
 	Jobs []CancelResult `wire:"1"`

@@ -216,9 +216,9 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 			Text: fmt.Sprintf("job %d was lost when the cluster's state was rolled back", r.Submitted.ID),
 			Hint: "its ID may name another job now; submit it again"})
 	}
-	// Writes get no keepalives, because a stuck write is better retried elsewhere.
-	if isShortRead(m) {
-		keepalive := startKeepalive(stream, keepaliveInterval)
+	if !m.LongPoll {
+		var keepalive *keepaliveStream
+		ctx, keepalive = startHandlerKeepalive(ctx, stream, m.MethodInfo, r.Version, c.isLeader)
 		defer keepalive.stop()
 		stream = keepalive
 	}
@@ -271,7 +271,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	end := api.End{Leader: c.leaderAddress(), History: history}
 	err := func() error {
 		defer leaveGate() // also after a panic
-		return m.Handle(context.WithValue(ctx, streamKey{}, stream), c, r)
+		return m.Handle(ctx, c, r)
 	}()
 	if errors.Is(err, service.ErrNeedsLeader) {
 		return err
@@ -334,6 +334,7 @@ func withCause(ctx context.Context, err error) error {
 // term. A rejected write, such as one for an unknown job, commits nothing, so without
 // this check a leader that had been paused could reject it based on stale state.
 func (c *Controller) verifyLeadership(ctx context.Context, term uint64) error {
+	defer pauseKeepalives(ctx)()
 	if err := c.store.Verify(ctx); err != nil {
 		return unavailable(err)
 	}

@@ -28,7 +28,7 @@ func (c *Controller) Now() job.Time { return c.store.Now() }
 
 // WaitIndex implements service.Core.
 func (c *Controller) WaitIndex(ctx context.Context, index uint64) (*state.Snapshot, error) {
-	defer flowcontrol.Yield(ctx)()
+	defer awaitStore(ctx)()
 	return c.store.WaitIndex(ctx, index)
 }
 
@@ -37,7 +37,7 @@ func (c *Controller) Changed(snap *state.Snapshot) <-chan struct{} { return c.st
 
 // Propose implements service.Core.
 func (c *Controller) Propose(ctx context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error) {
-	defer flowcontrol.Yield(ctx)()
+	defer awaitStore(ctx)()
 	if faults.Enabled(faults.NoRequests) {
 		e.RequestID = state.RequestID{}
 	}
@@ -55,9 +55,15 @@ func (c *Controller) Propose(ctx context.Context, e state.Envelope, blobs ...sta
 	return result, index, err
 }
 
+// ProposeAll implements service.Core.
+func (c *Controller) ProposeAll(ctx context.Context, list []state.Envelope) ([]state.Result, uint64, error) {
+	defer awaitStore(ctx)()
+	return c.store.ProposeAll(ctx, list)
+}
+
 // Blob implements service.Core.
 func (c *Controller) Blob(ctx context.Context, h job.Hash) ([]byte, error) {
-	defer flowcontrol.Yield(ctx)()
+	defer awaitStore(ctx)()
 	return c.store.Blob(ctx, h)
 }
 
@@ -134,6 +140,7 @@ func (c *Controller) ConfirmTime(ctx context.Context) {
 
 // ChangeMember implements service.Core.
 func (c *Controller) ChangeMember(ctx context.Context, change service.MemberChange) error {
+	defer pauseKeepalives(ctx)()
 	if change.Op == service.Transfer {
 		c.prepareToStepDown()
 	}

@@ -8,6 +8,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/ctld/flowcontrol"
+	"muster/internal/version"
 	"muster/internal/wire"
 )
 
@@ -20,15 +21,24 @@ const keepaliveInterval = 2 * time.Second
 // to the leader if a follower stays silent for half a second.
 const firstKeepaliveDelay = 100 * time.Millisecond
 
-// keepaliveStream is a replyStream that sends empty replies until the first real one or, in a long poll, until the last.
+// writeKeepaliveInterval is the keepaliveInterval of a write. It leaves a commit that begins just before the next keepalive
+// most of the five seconds.
+const writeKeepaliveInterval = time.Second
+
+// keepaliveStream is a replyStream that sends empty replies while the response is pending.
 type keepaliveStream struct {
 	replyStream
-	interval   time.Duration
-	isLongPoll bool
+	interval time.Duration
+	// outlastsChunks continues the keepalives until the last reply. Otherwise the first one ends them.
+	outlastsChunks bool
+	// isWorking, if set, reports whether the controller can still complete the request.
+	isWorking func() bool
 
 	turn    chan struct{} // holds a value while the underlying stream or the fields below are in use
 	timer   *time.Timer
 	stopped bool
+	pauses  int  // see pause
+	isDue   bool // a pause has held back a keepalive
 }
 
 func startKeepalive(stream replyStream, interval time.Duration) *keepaliveStream {
@@ -36,13 +46,32 @@ func startKeepalive(stream replyStream, interval time.Duration) *keepaliveStream
 }
 
 func startLongPollKeepalive(stream replyStream) *keepaliveStream {
-	return (&keepaliveStream{replyStream: stream, interval: api.LongPollKeepalive, isLongPoll: true}).start(api.LongPollKeepalive)
+	return (&keepaliveStream{replyStream: stream, interval: api.LongPollKeepalive, outlastsChunks: true}).start(api.LongPollKeepalive)
+}
+
+// startHandlerKeepalive starts the keepalives for the handler of an RPC that is not a long poll, and returns the context for
+// that handler. Those of a write pause while it waits for the store, because a write that is stuck there is better retried
+// elsewhere.
+func startHandlerKeepalive(ctx context.Context, stream replyStream, m api.MethodInfo, client version.Cluster, isLeader func() bool) (context.Context, *keepaliveStream) {
+	// An agent of version 1 gives up if a keepalive after a chunk has to wait for a slow client.
+	s := &keepaliveStream{replyStream: stream, interval: keepaliveInterval, outlastsChunks: client >= 2}
+	if m.LeaderOnly {
+		s.isWorking = isLeader
+	}
+	if m.ReadOnly {
+		return ctx, s.start(firstKeepaliveDelay)
+	}
+	s.interval = writeKeepaliveInterval
+	return context.WithValue(ctx, keepaliveKey{}, s), s.start(s.interval)
 }
 
 func (s *keepaliveStream) start(delay time.Duration) *keepaliveStream {
 	s.turn = make(chan struct{}, 1)
 	defer s.takeTurn()()
-	s.timer = time.AfterFunc(delay, s.sendKeepalive)
+	s.timer = time.AfterFunc(delay, func() {
+		defer s.takeTurn()()
+		s.sendKeepalive()
+	})
 	return s
 }
 
@@ -51,16 +80,34 @@ func (s *keepaliveStream) takeTurn() (release func()) {
 	return func() { <-s.turn }
 }
 
+// sendKeepalive sends a keepalive and schedules the next. The caller must have the turn.
 func (s *keepaliveStream) sendKeepalive() {
-	defer s.takeTurn()()
-	if !s.stopped && s.replyStream.Send(&pb.CallReply{}) == nil {
+	s.isDue = s.pauses > 0
+	if s.stopped || s.isDue {
+		return
+	}
+	isStuck := s.isWorking != nil && !s.isWorking()
+	if isStuck || s.replyStream.Send(&pb.CallReply{}) == nil {
 		s.timer.Reset(s.interval)
+	}
+}
+
+// pause holds back the keepalives until resume is called.
+func (s *keepaliveStream) pause() (resume func()) {
+	defer s.takeTurn()()
+	s.pauses++
+	return func() {
+		defer s.takeTurn()()
+		s.pauses--
+		if s.isDue {
+			s.sendKeepalive()
+		}
 	}
 }
 
 // Send implements replyStream.
 func (s *keepaliveStream) Send(r *pb.CallReply) error {
-	if !s.isLongPoll || len(r.End) > 0 {
+	if !s.outlastsChunks || len(r.End) > 0 {
 		s.stop()
 	}
 	defer s.takeTurn()()
@@ -74,19 +121,23 @@ func (s *keepaliveStream) stop() {
 	s.timer.Stop()
 }
 
-// streamKey is the context key of a handler's replyStream.
-type streamKey struct{}
+// keepaliveKey is the context key of a write's *keepaliveStream.
+type keepaliveKey struct{}
 
-// yieldToScript is flowcontrol.Yield for the job submit script, which may take longer than an agent waits in silence.
-func yieldToScript(ctx context.Context) (resume func()) {
-	reenter := flowcontrol.Yield(ctx)
-	stream, ok := ctx.Value(streamKey{}).(replyStream)
-	if !ok { // the leader submits a replica
-		return reenter
+// pauseKeepalives pauses the keepalives of the write in ctx, if it is one.
+func pauseKeepalives(ctx context.Context) (resume func()) {
+	if s, ok := ctx.Value(keepaliveKey{}).(*keepaliveStream); ok {
+		return s.pause()
 	}
-	keepalive := startKeepalive(stream, keepaliveInterval)
+	return func() {}
+}
+
+// awaitStore frees the CPU slot of the request in ctx and pauses its keepalives, while it waits for Raft or the disk.
+func awaitStore(ctx context.Context) (done func()) {
+	reenter := flowcontrol.Yield(ctx)
+	resume := pauseKeepalives(ctx)
 	return func() {
-		keepalive.stop()
+		resume()
 		reenter()
 	}
 }

@@ -2,6 +2,7 @@ package slurm
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 
 	"muster/internal/taskset"
@@ -13,6 +14,9 @@ const MaxArrayIndex = 4_000_000
 
 // ErrArray is Slurm's error for an invalid array index list.
 var ErrArray = errors.New("Invalid job array specification") //lint:ignore ST1005 Slurm's text
+
+// ErrArrayIndex is the ErrArray for an index beyond the limit. It has the same text.
+var ErrArrayIndex = fmt.Errorf("%w", ErrArray)
 
 // Array is a parsed --array index list.
 type Array struct {
@@ -43,7 +47,7 @@ const maxStridedBytes = 8 << 20
 
 // ParseArray parses an index list: comma-separated numbers and ranges a-b[:step], any of which may
 // be followed by a throttle %N. Empty items are skipped. Indexes must be less than max. The error
-// is always ErrArray.
+// is always ErrArray, or wraps it.
 func ParseArray(text string, max int) (*Array, error) {
 	max = min(max, MaxArrayIndex+1)
 	a := &Array{}
@@ -91,16 +95,22 @@ func (l *indexList) add(part string, max int) error {
 	span, stepText, hasStep := strings.Cut(part, ":")
 	loText, hiText, isRange := strings.Cut(span, "-")
 	lo, ok := ParseDigits(loText)
-	if !ok || lo >= int64(max) || hasStep && !isRange {
+	if !ok || hasStep && !isRange {
 		return ErrArray
+	}
+	if lo >= int64(max) {
+		return ErrArrayIndex
 	}
 	if !isRange {
 		l.singles = append(l.singles, int(lo))
 		return nil
 	}
 	hi, ok := ParseDigits(hiText)
-	if !ok || hi < lo || hi >= int64(max) {
+	if !ok || hi < lo {
 		return ErrArray
+	}
+	if hi >= int64(max) {
+		return ErrArrayIndex
 	}
 	step := int64(1)
 	if hasStep {

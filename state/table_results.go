@@ -72,6 +72,36 @@ func (s *Snapshot) LookupResult(id RequestID, digest uint64, since job.Time) (Re
 	return Result{}, false
 }
 
+// ResultIndex speeds up many calls of LookupResult for one request. The zero value is empty.
+type ResultIndex struct {
+	rows map[RequestID]*resultRow
+	next uint64 // the results before this one have been seen
+}
+
+// Lookup is like s.LookupResult, but visits each stored result only once in all calls. No snapshot may be older than
+// the previous one.
+func (x *ResultIndex) Lookup(s *Snapshot, id RequestID, digest uint64, since job.Time) (Result, bool) {
+	if x.rows == nil {
+		x.rows = map[RequestID]*resultRow{}
+	}
+	first := s.counters.Result
+	for ; first > x.next; first-- {
+		if a := s.results.Get(first - 1); a == nil || a.at < since {
+			break
+		}
+	}
+	for x.next = first; x.next < s.counters.Result; x.next++ {
+		a := s.results.Get(x.next)
+		x.rows[a.id] = a
+	}
+	a := x.rows[id]
+	if a == nil {
+		return Result{}, false
+	}
+	res := a.resultForRetry(digest)
+	return res, res.Code != Incomplete
+}
+
 // resultCutoff returns the time from which all results are still stored. The last outage does not count toward
 // dedupWindow: clients wait for its end, and a step of state time need not show in the age that they give for a retry.
 func (s *Snapshot) resultCutoff() job.Time {

@@ -16,7 +16,7 @@ import (
 )
 
 // MaxTargets is the maximum number of jobs that one request may name.
-const MaxTargets = 10000
+const MaxTargets = api.MaxJobsInRequest
 
 // MaxTextLen is the maximum length in bytes of job names, account names and other short strings in
 // a request.
@@ -62,8 +62,16 @@ func (r *Request) PriorResult(core State, id state.RequestID) (state.Result, boo
 		return state.Result{}, false
 	}
 	age := job.Time(min(r.AgeMS, 1<<40))
-	return core.Snapshot().LookupResult(id, r.retryDigest(), core.Now()-age-age/10-clockDriftSlack)
+	since := core.Now() - age - age/10 - clockDriftSlack
+	r.lookups++
+	if r.lookups > maxUnindexedLookups {
+		return r.results.Lookup(core.Snapshot(), id, r.retryDigest(), since)
+	}
+	return core.Snapshot().LookupResult(id, r.retryDigest(), since)
 }
+
+// maxUnindexedLookups is about how many scans of the stored results cost as much as indexing them.
+const maxUnindexedLookups = 16
 
 // MatchRetriesOn sets the content that a retry must repeat to get the stored result. The default is
 // the whole body, so that a handler never combines a stored result with a body that did not produce
@@ -96,28 +104,38 @@ func (r *Request) Propose(ctx context.Context, core State, e state.Envelope, blo
 	if err := r.admitGrowth(core, &e, blobs); err != nil {
 		return state.Result{}, err
 	}
-	var earlier state.Result
-	for {
+	return r.complete(ctx, core, state.Result{Code: state.Incomplete}, e, blobs...)
+}
+
+// complete proposes e for as long as its result is Incomplete, and returns the sum of its results.
+func (r *Request) complete(ctx context.Context, core State, sum state.Result, e state.Envelope, blobs ...state.Blob) (state.Result, error) {
+	for sum.Code == state.Incomplete {
 		result, index, err := core.Propose(ctx, e, blobs...)
 		if err != nil {
-			var apiErr *api.Error
-			if errors.As(err, &apiErr) {
-				return result, err
-			}
-			return result, api.Errorf(api.ErrInternal, "%v", err)
+			return result, commitError(err)
 		}
-		isRefused := result.Code != state.OK && result.Code != state.Incomplete && r.Index == r.refusedAt
-		r.Index = max(r.Index, index)
-		if isRefused {
-			r.refusedAt = r.Index
-		}
-		if result.Code != state.Incomplete {
-			result.Jobs = append(earlier.Jobs, result.Jobs...)
-			result.Skipped = append(earlier.Skipped, result.Skipped...)
-			return result, nil
-		}
-		earlier.Jobs = append(earlier.Jobs, result.Jobs...)
-		earlier.Skipped = append(earlier.Skipped, result.Skipped...)
+		r.noteCommit(index, result)
+		result.Jobs = append(sum.Jobs, result.Jobs...)
+		result.Skipped = append(sum.Skipped, result.Skipped...)
+		sum = result
+	}
+	return sum, nil
+}
+
+func commitError(err error) error {
+	if _, ok := errors.AsType[*api.Error](err); ok {
+		return err
+	}
+	return api.Errorf(api.ErrInternal, "%v", err)
+}
+
+// noteCommit advances r.Index to the index at which commands have had the given results.
+func (r *Request) noteCommit(index uint64, results ...state.Result) {
+	isAccepted := func(res state.Result) bool { return res.Code == state.OK || res.Code == state.Incomplete }
+	isRefused := r.Index == r.refusedAt && !slices.ContainsFunc(results, isAccepted)
+	r.Index = max(r.Index, index)
+	if isRefused {
+		r.refusedAt = r.Index
 	}
 }
 

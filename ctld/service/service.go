@@ -61,6 +61,9 @@ type State interface {
 	// and environments that the command references and the state may not have yet. On a follower
 	// it fails with api.ErrUnavailable.
 	Propose(ctx context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error)
+	// ProposeAll commits the commands of one user in order, in as few entries as possible. It returns their results and
+	// the last index. After an error, any of them may have been applied. Handlers use it through a Batch.
+	ProposeAll(ctx context.Context, list []state.Envelope) ([]state.Result, uint64, error)
 	// Blob returns the job script or environment with the given hash.
 	Blob(ctx context.Context, h job.Hash) ([]byte, error)
 	// Ledger returns the job history, including records that are still in the outbox.
@@ -335,6 +338,9 @@ type Request struct {
 	digest uint64 // cached result of retryDigest; 0 until it is computed
 	// refusedAt is the Index as of which the state machine has refused all of the request's commands.
 	refusedAt uint64
+	// lookups counts the calls of PriorResult, which uses results from the time that they are many.
+	lookups int
+	results state.ResultIndex
 	// OnFollower is set if this controller is not the leader, and so cannot reach the nodes.
 	OnFollower bool
 }

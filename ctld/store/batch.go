@@ -374,8 +374,8 @@ func (s *Store) Propose(ctx context.Context, e state.Envelope, blobs ...state.Bl
 	}
 }
 
-// ProposeAll commits the controller's own commands in order, in as few entries as possible. It
-// returns their results and the Raft index of the last one.
+// ProposeAll commits the commands of one sender in order, in as few entries as possible. It returns their results and the
+// Raft index of the last one. If ctx ends first, those that are still queued are dropped.
 func (s *Store) ProposeAll(ctx context.Context, list []state.Envelope) ([]state.Result, uint64, error) {
 	if len(list) == 0 {
 		return nil, 0, nil
@@ -385,9 +385,10 @@ func (s *Store) ProposeAll(ctx context.Context, list []state.Envelope) ([]state.
 		Outcome
 	}
 	ch := make(chan numbered, len(list))
+	abandoned := new(atomic.Bool)
 	proposals := make([]proposal, len(list))
 	for i, e := range list {
-		proposals[i] = proposal{env: e, done: func(o Outcome) { ch <- numbered{i, o} }}
+		proposals[i] = proposal{env: e, abandoned: abandoned, done: func(o Outcome) { ch <- numbered{i, o} }}
 	}
 	if err := s.batch.add(proposals); err != nil {
 		return nil, 0, err
@@ -404,6 +405,7 @@ func (s *Store) ProposeAll(ctx context.Context, list []state.Envelope) ([]state.
 				failed = o.Err
 			}
 		case <-ctx.Done():
+			abandoned.Store(true)
 			return nil, 0, fmt.Errorf("wait for commit: %w", ctx.Err())
 		}
 	}

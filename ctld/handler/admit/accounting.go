@@ -181,7 +181,7 @@ func (s *submission) checkLimits(req *job.Request) error {
 			return err
 		}
 		if s.hasNewAssociation {
-			if violation := rules.CheckSubmit(others, &limitReq); violation.Refused() {
+			if violation := rules.CheckSubmit(inUseSum{others, s.arriving}, &limitReq); violation.Refused() {
 				return limitError(violation)
 			}
 		}

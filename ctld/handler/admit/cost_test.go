@@ -20,7 +20,9 @@ func TestUpdate_ExcessIsBoundedPerRequest(t *testing.T) {
 	id, _ := c.Submit(t, 1000, nil)
 	call := &updateCall{core: c, r: &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin}}, excess: state.MaxExcessBytes}
 	call.fields = []api.Pair{{Name: "Dependency", Value: "afterok:" + array.String() + "_[0-999]"}}
-	_, err := call.updateTarget(t.Context(), id.String(), 0)
+	err := call.r.InBatches(t.Context(), c, 1, func(b *service.Batch, n int) error {
+		return call.updateTarget(t.Context(), b, id.String(), n, new(targetFailures))
+	})
 	if err == nil || !strings.Contains(err.Error(), "128 MiB") || len(c.Snapshot().Job(id).Deps) > 0 {
 		t.Errorf("got %v and %d dependencies, want an error that names the limit", err, len(c.Snapshot().Job(id).Deps))
 	}

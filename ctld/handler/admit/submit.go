@@ -3,6 +3,7 @@ package admit
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -54,6 +55,8 @@ type submission struct {
 	hasNewAssociation bool                     // the account, QOS or partitions have changed
 
 	cannotStart string // the first cause given to warnCannotStart
+
+	arriving inUseByKey // see updateCall
 }
 
 // submit handles job.submit and interactive allocations. It validates the job and adds it to the
@@ -467,7 +470,12 @@ func (s *submission) setArray(j *api.SubmitJob, out *state.NewJob) error {
 	}
 	a, err := slurm.ParseArray(j.Array, int(s.cluster.Limits.MaxArraySize))
 	if err != nil {
-		return &api.Error{Kind: api.ErrInvalid, Errno: api.CodeArray, Text: err.Error()}
+		refusal := api.Reject(api.ErrInvalid, api.CodeArray)
+		if errors.Is(err, slurm.ErrArrayIndex) {
+			limit := min(int(s.cluster.Limits.MaxArraySize), slurm.MaxArrayIndex+1)
+			refusal.Hint = fmt.Sprintf("array indices must be below %d (limits.max_array_size)", limit)
+		}
+		return refusal
 	}
 	out.Tasks = a.Tasks
 	s.tasks = uint64(a.Tasks.Len())

@@ -11,8 +11,10 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/slurm"
 	"muster/slurm/field"
@@ -57,16 +59,17 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request, req *
 			return &reply, nil
 		}
 	}
-	c := &updateCall{core: core, r: r, fields: fields}
-	for i, name := range names {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		failed, err := c.updateTarget(ctx, name, i)
-		if err != nil {
-			return nil, err
-		}
-		reply.Failures = append(reply.Failures, failed...)
+	c := &updateCall{core: core, r: r, fields: fields, queued: map[job.ID]*taskset.Set{}, arriving: inUseByKey{}}
+	failed := make([]targetFailures, len(names))
+	err := r.InBatches(ctx, core, len(names), func(b *service.Batch, n int) error {
+		return c.updateTarget(ctx, b, names[n], n, &failed[n])
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range failed {
+		reply.Failures = append(reply.Failures, f.whole...)
+		reply.Failures = append(reply.Failures, service.JoinFailures(slices.Concat(f.groups...))...)
 	}
 	reply.Messages = c.messages
 	return &reply, nil
@@ -129,7 +132,17 @@ type updateCall struct {
 	excess int // sum of state.ExcessBytes over the records updated so far
 	parsed int // see maxLongFieldBytes
 
+	// The snapshot lacks the updates that are queued, so these two describe them.
+	queued   map[job.ID]*taskset.Set // their records; for a record of several tasks, also which of those
+	arriving inUseByKey              // the jobs that they move to other associations, QOS or partitions
+
 	messages []string // warnings and those of the job submit script, for the first job that has any
+}
+
+// targetFailures holds the failures for one job ID of a request.
+type targetFailures struct {
+	whole  []api.Failure
+	groups [][]service.PartFailure // by service.JobTarget.SplitByRequest
 }
 
 // chargeFields accounts for parsing the assignments once more, for the job with the given name.
@@ -146,16 +159,57 @@ func (c *updateCall) chargeFields(name string) error {
 	return nil
 }
 
-// updateTarget updates all records that name, the nth job ID of the request, refers to.
-func (c *updateCall) updateTarget(ctx context.Context, name string, n int) ([]api.Failure, error) {
-	r := c.r
-	snap := c.core.Snapshot()
-	f := r.NewJobFinder(snap)
+// find resolves a job ID in the latest snapshot.
+func (c *updateCall) find(name string) (service.JobTarget, *state.Snapshot, error) {
+	f := c.r.NewJobFinder(c.core.Snapshot())
 	f.Work = c.work
 	t, err := f.Find(name)
 	c.work = f.Work
+	return t, f.Snapshot, err
+}
+
+// isQueued reports whether a part of t has an update that is not committed yet.
+func (c *updateCall) isQueued(t *service.JobTarget) bool {
+	return slices.ContainsFunc(t.Records, func(j *job.Job) bool {
+		tasks, ok := c.queued[j.ID]
+		return ok && (tasks == nil || t.State.Tasks == nil || tasks.Overlaps(t.State.Tasks))
+	})
+}
+
+// noteQueued records that the update u of t is queued.
+func (c *updateCall) noteQueued(t *service.JobTarget, u *jobUpdate) {
+	for _, j := range t.Records {
+		if j.IsArrayMeta() && t.State.Tasks != nil {
+			c.queued[j.ID] = taskset.Union(c.queued[j.ID], t.State.Tasks)
+		} else {
+			c.queued[j.ID] = nil
+		}
+	}
+	if u.hasNewAssociation {
+		moved := *u.old
+		moved.Account, moved.QOS, moved.Request = u.account, u.qos, &u.request
+		before := slices.Collect(u.snap.UsageKeys(u.old))
+		for key := range u.snap.UsageKeys(&moved) {
+			if !slices.Contains(before, key) {
+				c.arriving[key] = accounting.InUse{Submitted: c.arriving[key].Submitted + u.tasks}
+			}
+		}
+	}
+}
+
+// updateTarget updates all records that name, the nth job ID of the request, refers to. failed is complete once b has
+// been committed.
+func (c *updateCall) updateTarget(ctx context.Context, b *service.Batch, name string, n int, failed *targetFailures) error {
+	r := c.r
+	t, snap, err := c.find(name)
+	if c.isQueued(&t) { // a job that is named twice is updated twice
+		if err := b.Flush(ctx); err != nil {
+			return err
+		}
+		t, snap, err = c.find(name)
+	}
 	if errors.Is(err, service.ErrTooMuchWork) {
-		return nil, err
+		return err
 	}
 	var failure *api.Failure
 	switch {
@@ -169,27 +223,30 @@ func (c *updateCall) updateTarget(ctx context.Context, name string, n int) ([]ap
 		failure = t.Failure(api.Reject(api.ErrState, api.CodeCronModify))
 	}
 	if failure != nil {
+		failed.whole = []api.Failure{*failure}
 		if result, ok := r.PriorResult(c.core, r.CommandID(n)); ok {
-			return t.Failures(&result), nil
+			failed.whole = t.Failures(&result)
 		}
-		return []api.Failure{*failure}, nil
+		return nil
 	}
 	t.Array = t.State.Tasks == nil && t.Records[0].Array.JobID == t.State.Job
-	var failed []service.PartFailure
-	for i, part := range t.SplitByRequest() {
+	parts := t.SplitByRequest()
+	failed.groups = make([][]service.PartFailure, len(parts))
+	for i, part := range parts {
 		id := r.CommandID(n)
 		if i > 0 { // stable across retries, whatever has changed in between
 			id = groupCommandID(id, part.Records[0].ID)
 		}
-		failures, err := c.updateGroup(ctx, snap, &part, id)
-		if err != nil {
-			return nil, err
+		fail := func(failures ...api.Failure) {
+			for _, failure := range failures {
+				failed.groups[i] = append(failed.groups[i], service.PartFailure{Part: &part, Failure: failure})
+			}
 		}
-		for _, failure := range failures {
-			failed = append(failed, service.PartFailure{Part: &part, Failure: failure})
+		if err := cmp.Or(ctx.Err(), c.updateGroup(ctx, b, &part, id, fail)); err != nil {
+			return err
 		}
 	}
-	return service.JoinFailures(failed), nil
+	return nil
 }
 
 // groupCommandID derives the command ID for one group of a target's records from the group's first
@@ -201,19 +258,21 @@ func groupCommandID(id state.RequestID, first job.ID) state.RequestID {
 	return id
 }
 
-// updateGroup updates records that share the same request with a single command.
-func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *service.JobTarget, id state.RequestID) ([]api.Failure, error) {
-	r, core := c.r, c.core
+// updateGroup updates records that share the same request with a single command. It passes the failures to fail, at the
+// latest when b is committed.
+func (c *updateCall) updateGroup(ctx context.Context, b *service.Batch, t *service.JobTarget, id state.RequestID, fail func(...api.Failure)) error {
+	r, core, snap := c.r, c.core, c.core.Snapshot()
 	if result, ok := r.PriorResult(core, id); ok {
-		return t.Failures(&result), nil
+		fail(t.Failures(&result)...)
+		return nil
 	}
 	if err := c.chargeFields(t.Name); err != nil {
-		return nil, err
+		return err
 	}
 	j := t.Records[0]
 	u := &jobUpdate{
 		submission: submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), owner: *j.Owner,
-			old: j, account: j.Account, qos: j.QOS, tasks: countTasks(t), held: j.Hold.IsHeld()},
+			old: j, account: j.Account, qos: j.QOS, tasks: countTasks(t), held: j.Hold.IsHeld(), arriving: c.arriving},
 		ctx: ctx, array: t.Array, request: *j.Request,
 		cmd: &state.Update{Target: t.State, ByOperator: r.IsOperator(snap)},
 	}
@@ -221,7 +280,8 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 		u.components = len(leader.Het.IDs)
 	}
 	if failure := u.checkDelegated(t, c.fields); failure != nil {
-		return []api.Failure{*failure}, nil
+		fail(*failure)
+		return nil
 	}
 	fields, err := u.runSubmitScript(c.fields)
 	if fromScript := u.messages; err == nil {
@@ -234,19 +294,22 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 	}
 	c.excess += u.excess * len(t.Records)
 	if c.excess > state.MaxExcessBytes {
-		return nil, api.Errorf(api.ErrInvalid, "the options and dependencies of the jobs that one request updates may exceed %d KiB per job by at most %d MiB in total; job %s and later ones were not updated",
+		return api.Errorf(api.ErrInvalid, "the options and dependencies of the jobs that one request updates may exceed %d KiB per job by at most %d MiB in total; job %s and later ones were not updated",
 			state.OrdinaryJobBytes>>10, state.MaxExcessBytes>>20, t.Name)
 	}
 	if err != nil {
-		return toFailures(t, err)
+		failures, err := toFailures(t, err)
+		fail(failures...)
+		return err
 	}
 	e := r.NewAuditedEnvelope(core, u.cmd, new(service.CommandLine).Add("scontrol", "update", "JobId="+t.Name).Pairs(c.fields).String())
 	e.RequestID = id
-	result, err := r.Propose(ctx, core, e)
-	if err != nil {
-		return nil, err
-	}
-	return t.Failures(&result), nil
+	c.noteQueued(t, u)
+	return b.Add(ctx, t, e, func(result *state.Result) {
+		clear(c.queued) // a batch is committed as a whole
+		clear(c.arriving)
+		fail(t.Failures(result)...)
+	})
 }
 
 // countTasks returns the number of jobs or array tasks that t addresses.

@@ -61,6 +61,9 @@ type cancelTarget struct {
 	index  int // index of its result in the reply
 }
 
+// isStep reports whether the target is a step that can end without its job.
+func (target cancelTarget) isStep() bool { return target.step != nil && *target.step != job.BatchStep }
+
 // isRunning reports whether any of the target's records is active and so has processes.
 func (target cancelTarget) isRunning() bool {
 	return slices.ContainsFunc(target.target.Records, func(j *job.Job) bool { return j.State.IsActive() })
@@ -200,17 +203,18 @@ func first(list []string) string {
 // terminate cancels the selected jobs. Selected steps are killed individually.
 func (c *canceller) terminate(ctx context.Context) error {
 	var targets []state.Target
-	if slices.ContainsFunc(c.targets, func(target cancelTarget) bool { return target.step != nil && *target.step != job.BatchStep }) {
+	if slices.ContainsFunc(c.targets, cancelTarget.isStep) {
 		if err := c.auditSignal(ctx, sigkill); err != nil {
+			return err
+		}
+		if err := c.killSteps(ctx); err != nil {
 			return err
 		}
 	}
 	for _, target := range c.targets {
-		if target.step != nil && *target.step != job.BatchStep {
-			c.killStep(ctx, target)
-			continue
+		if !target.isStep() {
+			targets = append(targets, target.target.State)
 		}
-		targets = append(targets, target.target.State)
 	}
 	c.sendSignals(ctx)
 	batches := batchTargets(mergeTargets(targets))

@@ -31,7 +31,6 @@ func controlJob(ctx context.Context, core service.Core, r *service.Request, req 
 	if c.req.Verb == "top" {
 		return c.top(ctx)
 	}
-	var reply api.ChangeReply
 	var ids []string
 	for _, text := range req.Jobs {
 		named, err := c.finder.ExpandName(text)
@@ -43,18 +42,12 @@ func controlJob(ctx context.Context, core service.Core, r *service.Request, req 
 			return nil, api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
 		}
 	}
-	for n, id := range ids {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		failures, err := c.applyTo(ctx, id, n)
-		if err != nil {
-			return nil, err
-		}
-		reply.Failures = append(reply.Failures, failures...)
+	failures := make([][]api.Failure, len(ids))
+	err := r.InBatches(ctx, core, len(ids), func(b *service.Batch, n int) error { return c.applyTo(ctx, b, ids[n], n, &failures[n]) })
+	if err != nil {
+		return nil, err
 	}
-	reply.Messages = c.messages
-	return &reply, nil
+	return &api.ChangeReply{Failures: slices.Concat(failures...), Messages: c.messages}, nil
 }
 
 // controlCall holds the state of one job.control request.
@@ -67,55 +60,31 @@ type controlCall struct {
 	messages []string // from the job submit script, for the first job that has any
 }
 
-// applyTo applies the verb to text, the nth job ID of the request. It returns no failures on
-// success.
-func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Failure, error) {
+// applyTo applies the verb to text, the nth job ID of the request. failures is complete once b has been committed.
+func (c *controlCall) applyTo(ctx context.Context, b *service.Batch, text string, n int, failures *[]api.Failure) error {
 	t, err := c.finder.Find(text)
 	if errors.Is(err, service.ErrTooMuchWork) {
-		return nil, err
+		return err
 	}
+	report := func(result *state.Result) { *failures = c.failures(&t, result) }
 	if result, ok := c.r.PriorResult(c.core, c.r.CommandID(n)); ok {
-		return c.failures(&t, &result), nil
+		report(&result)
+		return nil
 	}
-	if err != nil || len(t.Records) == 0 {
-		reason := refuse(api.CodeNoSuchJob)
-		if c.req.Verb == "suspend" || c.req.Verb == "resume" {
-			reason = refuse(api.CodeUnexpectedMessage) // as in Slurm
-		}
-		return []api.Failure{*t.Failure(reason)}, nil
-	}
-	if c.req.Incomplete && !keepActive(&t) {
-		return nil, nil
-	}
-	cmd, reason := c.buildCommand(&t)
-	suspendVerb := c.req.Verb == "suspend" || c.req.Verb == "resume"
-	requeueVerb := c.req.Verb == "requeue" || c.req.Verb == "requeuehold"
-	if reason == nil && requeueVerb {
-		if partial := checkWholeGroups(&t); partial != nil {
-			return []api.Failure{*t.Failure(partial)}, nil
-		}
-	}
-	switch {
-	case reason != nil && reason.Errno == api.CodeDenied && suspendVerb:
-		return []api.Failure{{Target: text, Errno: reason.Errno, Text: reason.Text}}, nil
-	case reason != nil && len(t.Records) > 1 && t.Records[0].Array.JobID != 0:
-		return c.perTaskResults(&t), nil
-	case reason != nil && (requeueVerb || suspendVerb):
-		return []api.Failure{*t.PendingArrayFailure(reason)}, nil
-	case reason != nil:
-		return []api.Failure{*t.Failure(reason)}, nil
-	case cmd == nil:
-		return nil, nil // already in the requested state
+	var cmd state.Command
+	if cmd, *failures = c.admit(&t); cmd == nil {
+		return nil
 	}
 	if err := c.askSubmitScript(ctx, t.Records[0]); err != nil {
 		if e, ok := errors.AsType[*api.Error](err); ok && e.Kind == api.ErrDenied {
-			return []api.Failure{*t.Failure(e)}, nil
+			*failures = []api.Failure{*t.Failure(e)}
+			return nil
 		}
-		return nil, err
+		return err
 	}
 	if _, requeued := cmd.(*state.Requeue); requeued && c.req.Verb == "requeue" {
-		if err := c.holdSuspended(ctx, &t); err != nil {
-			return nil, err
+		if err := c.holdSuspended(ctx, b, &t); err != nil {
+			return err
 		}
 	}
 	commandLine := new(service.CommandLine).Add("scontrol", c.req.Verb).
@@ -125,11 +94,40 @@ func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Fa
 		Flag(c.req.Text, c.req.Text != "")
 	e := c.r.NewAuditedEnvelope(c.core, cmd, commandLine.String())
 	e.RequestID = c.r.CommandID(n)
-	result, err := c.r.Propose(ctx, c.core, e)
-	if err != nil {
-		return nil, err
+	return b.Add(ctx, &t, e, report)
+}
+
+// admit returns the command that applies the verb to t, or the failures to report. Both are nil if there is nothing to do.
+func (c *controlCall) admit(t *service.JobTarget) (state.Command, []api.Failure) {
+	suspendVerb := c.req.Verb == "suspend" || c.req.Verb == "resume"
+	requeueVerb := c.req.Verb == "requeue" || c.req.Verb == "requeuehold"
+	if len(t.Records) == 0 {
+		reason := refuse(api.CodeNoSuchJob)
+		if suspendVerb {
+			reason = refuse(api.CodeUnexpectedMessage) // as in Slurm
+		}
+		return nil, []api.Failure{*t.Failure(reason)}
 	}
-	return c.failures(&t, &result), nil
+	if c.req.Incomplete && !keepActive(t) {
+		return nil, nil
+	}
+	cmd, reason := c.buildCommand(t)
+	if reason == nil && requeueVerb {
+		if partial := checkWholeGroups(t); partial != nil {
+			return nil, []api.Failure{*t.Failure(partial)}
+		}
+	}
+	switch {
+	case reason == nil:
+		return cmd, nil
+	case reason.Errno == api.CodeDenied && suspendVerb:
+		return nil, []api.Failure{{Target: t.Name, Errno: reason.Errno, Text: reason.Text}}
+	case len(t.Records) > 1 && t.Records[0].Array.JobID != 0:
+		return nil, c.perTaskResults(t)
+	case requeueVerb || suspendVerb:
+		return nil, []api.Failure{*t.PendingArrayFailure(reason)}
+	}
+	return nil, []api.Failure{*t.Failure(reason)}
 }
 
 // askSubmitScript lets the job submit script refuse a hold or release, which in Slurm is an update of the priority.
@@ -316,14 +314,15 @@ func checkWholeGroups(t *service.JobTarget) *api.Error {
 
 // holdSuspended holds the suspended jobs of t before they are requeued. In Slurm a suspended job
 // has priority 0 and so returns to the queue held.
-func (c *controlCall) holdSuspended(ctx context.Context, t *service.JobTarget) error {
+func (c *controlCall) holdSuspended(ctx context.Context, b *service.Batch, t *service.JobTarget) error {
 	held := job.HeldByAdmin
 	for _, j := range t.Records {
 		if j.State != job.Suspended || !j.Request.Requeue || j.Hold.IsHeld() {
 			continue
 		}
 		cmd := &state.Update{Target: service.TargetOfRecord(j), Hold: &held}
-		if _, err := c.r.Propose(ctx, c.core, state.NewEnvelope(cmd, c.r.Actor(), state.RequestID{})); err != nil {
+		one := &service.JobTarget{Name: t.Name}
+		if err := b.Add(ctx, one, state.NewEnvelope(cmd, c.r.Actor(), state.RequestID{}), nil); err != nil {
 			return err
 		}
 	}

@@ -61,9 +61,13 @@ func (c *canceller) signal(ctx context.Context) error {
 	if err := c.auditSignal(ctx, number); err != nil {
 		return err
 	}
+	if number == sigkill {
+		if err := c.killSteps(ctx); err != nil {
+			return err
+		}
+	}
 	for _, target := range c.targets {
-		if target.step != nil && *target.step != job.BatchStep && number == sigkill {
-			c.killStep(ctx, target)
+		if target.isStep() && number == sigkill {
 			continue
 		}
 		for _, j := range target.target.Records {
@@ -100,26 +104,35 @@ func (c *canceller) signal(ctx context.Context) error {
 	return nil
 }
 
-// killStep records who cancels a step, and adds SIGKILL for its tasks to the outbox. Its srun then reports its end.
-func (c *canceller) killStep(ctx context.Context, target cancelTarget) {
-	result := &c.reply.Jobs[target.index]
+// killSteps records who cancels the steps among the targets, and adds SIGKILL for their tasks to the outbox. Their srun then
+// reports their end.
+func (c *canceller) killSteps(ctx context.Context) error {
+	return c.r.InBatches(ctx, c.core, len(c.targets), func(b *service.Batch, n int) error {
+		if !c.targets[n].isStep() {
+			return nil
+		}
+		return c.killStep(ctx, b, c.targets[n])
+	})
+}
+
+func (c *canceller) killStep(ctx context.Context, b *service.Batch, target cancelTarget) error {
 	for _, j := range target.target.Records {
 		if j.State == job.Pending {
 			continue // it has no steps yet, and Slurm reports no error
 		}
 		if !j.State.IsActive() || j.FindStep(*target.step) == nil {
-			result.Fail(refuse(api.CodeFinished))
+			c.reply.Jobs[target.index].Fail(refuse(api.CodeFinished))
 			continue
 		}
-		if !j.FindStep(*target.step).UserCancelled { // a retry goes on where the last try ran out of time
+		if !j.FindStep(*target.step).UserCancelled { // a retry goes on where the last try has stopped
 			envelope := state.NewEnvelope(&state.StepCancel{Job: j.ID, Attempt: j.Attempt.Number, Step: *target.step}, c.r.Actor(), state.RequestID{})
-			if _, err := c.r.Propose(ctx, c.core, envelope); err != nil { // lets sacct show who canceled it
-				result.Fail(err)
-				continue
+			if err := b.Add(ctx, &service.JobTarget{Name: target.target.Name}, envelope, nil); err != nil { // lets sacct show who canceled it
+				return err
 			}
 		}
 		c.outbox.add(service.Signal{Job: j.ID, Attempt: j.Attempt.Number, Number: sigkill, Step: target.step}, target.index)
 	}
+	return nil
 }
 
 // markSent commits the request's ID before its signals are sent. It fails if an earlier try has done so: a signal that

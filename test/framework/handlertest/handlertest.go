@@ -49,6 +49,8 @@ type Core struct {
 	Directory nsstest.Directory
 	index     uint64
 	filter    *submitfilter.Runner
+
+	issuedIDs uint32 // by NewRequestID; the commands of a batch share their index
 }
 
 // Explain implements service.Core. There is no scheduler, so an analysis never finishes.
@@ -120,17 +122,30 @@ func (c *Core) Signal(_ context.Context, signals ...service.Signal) []error {
 
 // Propose implements service.Core.
 func (c *Core) Propose(_ context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error) {
-	c.index++
-	c.Time++
-	entry := &state.Entry{Now: c.Time, Commands: []state.Envelope{e}, Blobs: blobs}
-	if err := entrylog.Observe("", c.Machine, c.index, entry); err != nil {
-		return state.Result{}, 0, err
-	}
-	results, err := c.Machine.Apply(c.index, entry)
+	results, index, err := c.commit([]state.Envelope{e}, blobs)
 	if err != nil {
 		return state.Result{}, 0, err
 	}
-	return results[0], c.index, nil
+	return results[0], index, nil
+}
+
+// ProposeAll implements service.Core with a single entry.
+func (c *Core) ProposeAll(_ context.Context, list []state.Envelope) ([]state.Result, uint64, error) {
+	return c.commit(list, nil)
+}
+
+func (c *Core) commit(list []state.Envelope, blobs []state.Blob) ([]state.Result, uint64, error) {
+	c.index++
+	c.Time++
+	entry := &state.Entry{Now: c.Time, Commands: list, Blobs: blobs}
+	if err := entrylog.Observe("", c.Machine, c.index, entry); err != nil {
+		return nil, 0, err
+	}
+	results, err := c.Machine.Apply(c.index, entry)
+	if err != nil {
+		return nil, 0, err
+	}
+	return results, c.index, nil
 }
 
 type emptyLedger struct{ service.Ledger }
@@ -265,7 +280,9 @@ func (c *Core) Retry(t testing.TB, ageMS uint64, uid uint32, method api.AnyMetho
 // NewRequestID returns an ID for the next command. Unlike a random ID, it keeps the state reproducible.
 func (c *Core) NewRequestID() state.RequestID {
 	id := state.RequestID{0xff}
+	binary.BigEndian.PutUint32(id[4:], c.issuedIDs)
 	binary.BigEndian.PutUint64(id[8:], c.Snapshot().Index())
+	c.issuedIDs++
 	return id
 }
 
@@ -401,4 +418,13 @@ func ScanOutbox(snap *state.Snapshot, scan accounting.Scan, f func(*job.Job) boo
 		records = append(records, j)
 	}
 	return scan.Merge(records, nil, f)
+}
+
+// ProposeEach implements ProposeAll for a controller that wraps a Core and has a Propose of its own.
+func ProposeEach(ctx context.Context, core service.State, list []state.Envelope) (results []state.Result, index uint64, err error) {
+	results = make([]state.Result, len(list))
+	for i := 0; i < len(list) && err == nil; i++ {
+		results[i], index, err = core.Propose(ctx, list[i])
+	}
+	return results, index, err
 }

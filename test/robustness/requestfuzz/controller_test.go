@@ -373,3 +373,8 @@ func (l *memoryLedger) JobsByNumber(_ context.Context, numbers []uint64, f func(
 func (*memoryLedger) UsageRollup(_ context.Context, from, to job.Time, _ rollup.Live) (*rollup.Report, error) {
 	return rollup.NewReport(rollup.Calendar{Zone: time.UTC}, from.Unix(), to.Unix()), nil
 }
+
+// ProposeAll implements service.Core.
+func (c *controller) ProposeAll(ctx context.Context, list []state.Envelope) ([]state.Result, uint64, error) {
+	return handlertest.ProposeEach(ctx, c, list)
+}

@@ -235,3 +235,8 @@ func (c *controller) call(uid uint32, method api.AnyMethod, request, reply wire.
 
 // GPUMeter implements service.Core. No leader's task runs here, so the meter has no samples.
 func (c *controller) GPUMeter() (service.GPUMeter, error) { return new(gpumeter.Meter), nil }
+
+// ProposeAll implements service.Core.
+func (c *controller) ProposeAll(ctx context.Context, list []state.Envelope) ([]state.Result, uint64, error) {
+	return handlertest.ProposeEach(ctx, c, list)
+}

@@ -271,3 +271,8 @@ func (l outboxLedger) Jobs(ctx context.Context, lookup accounting.Lookup, f func
 func (l outboxLedger) Scan(_ context.Context, _ *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error {
 	return handlertest.ScanOutbox(l.snap, scan, f)
 }
+
+// ProposeAll implements service.Core.
+func (c *controller) ProposeAll(ctx context.Context, list []state.Envelope) ([]state.Result, uint64, error) {
+	return handlertest.ProposeEach(ctx, c, list)
+}
