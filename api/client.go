@@ -12,12 +12,14 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"golang.org/x/term"
 
 	"muster/internal/retry"
+	"muster/internal/statusline"
 	"muster/internal/textfile"
 	"muster/internal/version"
 	"muster/internal/wire"
@@ -32,7 +34,7 @@ const (
 	// then made on behalf of the token's user.
 	TokenEnv = "SLURM_JWT"
 	// TimeoutEnv names the variable that sets the total timeout of a call, retries included, in
-	// seconds. For a long poll, it limits each outage.
+	// seconds. The time during which a controller works on it does not count. For a long poll, it limits each outage.
 	TimeoutEnv = "MUSTER_TIMEOUT"
 	// DevDirEnv names the variable that holds the directory of a development cluster. The container image sets it.
 	DevDirEnv = "MUSTER_DEV_DIR"
@@ -56,6 +58,10 @@ const noTimeout = 100 * 365 * 24 * time.Hour
 // waitNoticeDelay is how long a call may fail and be retried before the user is notified. It outlasts
 // an ordinary failover.
 const waitNoticeDelay = 3 * time.Second
+
+// maxExtensions is the number of failed tries whose work does not count toward the timeout of their call. The limit ends a
+// call that makes every controller fail.
+const maxExtensions = 3
 
 // NoAgentError indicates that the client could not connect to the agent's socket.
 type NoAgentError struct {
@@ -110,11 +116,18 @@ type Client struct {
 	isReported bool                // the user has been told of the current wait
 	outage     string              // the agent's report of an outage during the current try
 	wasServed  bool                // a controller has sent a keepalive during the current try of a long poll
+	servedAt   time.Time           // of the latest keepalive during the current try of another call; zero if there was none
+
+	statusOut   io.Writer              // where status lines go; nil to show none
+	status      *statusline.Line       // the current one, if any
+	method      atomic.Pointer[string] // of the current call
+	isAnswering atomic.Bool            // a controller works on the current try
+	received    atomic.Int64           // bytes of the current response
 }
 
 // Connect returns a Client configured from the environment. It connects immediately, so that a
 // missing agent is reported at once as a *NoAgentError. If a call has to wait for the agent or
-// for a leader, the client says so on standard error.
+// for a leader, the client says so on standard error. If that is a terminal, it also shows what a slow call is doing.
 func Connect() (*Client, error) {
 	path := os.Getenv(SocketEnv)
 	if path == "" {
@@ -124,6 +137,7 @@ func Connect() (*Client, error) {
 	c.token = textfile.Trim(os.Getenv(TokenEnv))
 	c.inJob = os.Getenv("SLURM_JOB_ID") != ""
 	c.atTerminal = c.inJob && term.IsTerminal(syscall.Stdin)
+	c.statusOut = os.Stderr
 	c.onWait = func(reason string) {
 		fmt.Fprintf(os.Stderr, "%s: waiting for the cluster: %s\n", filepath.Base(os.Args[0]), reason)
 	}
@@ -158,7 +172,10 @@ func (c *Client) SetTimeout(d time.Duration) { c.timeout = d }
 func (c *Client) KeepWaiting() { c.isWaiting = true }
 
 // WaitSilently keeps the client from reporting outages. It is for a command's additional connections.
-func (c *Client) WaitSilently() { c.onWait = nil }
+func (c *Client) WaitSilently() {
+	c.onWait = nil
+	c.HideProgress()
+}
 
 // TreatAsQuery gives long polls the timeout of a read. It is for commands that expect a prompt answer to one.
 func (c *Client) TreatAsQuery() { c.isQuery = true }
@@ -194,6 +211,12 @@ func (c *Client) Close() error {
 // an *Error if the cluster rejected the call and a *NoAgentError if the agent could not be
 // reached. If a write may have been applied nonetheless, it is an *Error that says so.
 func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
+	return c.do(call, c.hidingStatus(onChunk))
+}
+
+// do is Do for an onChunk that prints nothing.
+func (c *Client) do(call *Call, onChunk func([]byte) error) (*End, error) {
+	defer c.showCall(LookUpMethod(call.Method))()
 	c.prepare(call)
 	end, err := c.retry(call, onChunk)
 	switch {
@@ -216,7 +239,9 @@ func (c *Client) retry(call *Call, onChunk func([]byte) error) (*End, error) {
 	var lastEnd *End // from the most recent try that the agent answered
 	c.isReported = false
 	backoff := newBackoff()
+	extensions := 0
 	for try := 0; ; try++ {
+		triedAt := time.Now()
 		end, delivered, err := c.tryOnce(call, onChunk, deadline)
 		if err == nil {
 			return end, nil
@@ -239,6 +264,12 @@ func (c *Client) retry(call *Call, onChunk func([]byte) error) (*End, error) {
 			waitingSince = time.Now()
 			deadline = waitingSince.Add(c.timeoutFor(method))
 		}
+		isQueued := end != nil && end.Err.Kind == ErrBusy
+		if !c.servedAt.IsZero() && !isQueued && extensions < maxExtensions { // the time of its work was no outage
+			extensions++
+			waitingSince = waitingSince.Add(c.servedAt.Sub(triedAt))
+			deadline = deadline.Add(c.servedAt.Sub(triedAt))
+		}
 		if delivered && isRetryable(err) && !errors.Is(err, ErrInterrupted) {
 			err = fmt.Errorf("%w: %w", ErrInterrupted, err)
 		}
@@ -254,6 +285,7 @@ func (c *Client) retry(call *Call, onChunk func([]byte) error) (*End, error) {
 // reportWait tells the user why the current call is waiting, once for each outage.
 func (c *Client) reportWait(reason string) {
 	if c.onWait != nil && !c.isReported {
+		defer c.status.Hide()()
 		c.onWait(reason)
 	}
 	c.isReported = true
@@ -280,10 +312,10 @@ func (c *Client) read(call *Call, maxHeld int, onChunk func([]byte) error) ([][]
 	for backoff := newBackoff(); ; {
 		var held [][]byte
 		size := 0
-		end, err := c.Do(call, func(b []byte) (err error) {
+		end, err := c.do(call, func(b []byte) (err error) {
 			held = append(held, bytes.Clone(b))
 			for size += len(b); size > maxHeld && len(held) > 0 && err == nil; held = held[1:] {
-				err = onChunk(held[0])
+				err = c.hidingStatus(onChunk)(held[0])
 			}
 			return err
 		})
@@ -329,6 +361,8 @@ func NewRequestID() (id [16]byte) {
 func (c *Client) tryOnce(call *Call, onChunk func([]byte) error, deadline time.Time) (end *End, delivered bool, err error) {
 	c.outage = ""
 	c.wasServed = false
+	c.servedAt = time.Time{}
+	defer c.isAnswering.Store(false)
 	if c.conn == nil {
 		if err := c.dial(deadline); err != nil {
 			return nil, false, &NoAgentError{Socket: c.path, Err: err}
@@ -376,6 +410,7 @@ func (c *Client) exchange(call *Call, onChunk func([]byte) error, deadline time.
 		switch kind {
 		case FrameChunk:
 			delivered = true
+			c.received.Add(int64(len(payload)))
 			if err := onChunk(payload); err != nil {
 				return nil, delivered, err
 			}
@@ -387,7 +422,10 @@ func (c *Client) exchange(call *Call, onChunk func([]byte) error, deadline time.
 			} else if LookUpMethod(call.Method).LongPoll {
 				c.wasServed = true
 				c.isReported = false
+			} else {
+				c.servedAt = time.Now()
 			}
+			c.isAnswering.Store(len(payload) == 0)
 		case FrameEnd:
 			end := new(End)
 			if err := wire.Decode(payload, end); err != nil {

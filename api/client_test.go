@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"muster/internal/wire"
@@ -293,5 +294,32 @@ func TestNoAgentError_NamesDevelopmentCluster(t *testing.T) {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("with %s=%q, error %q does not mention %s", DevDirEnv, dir, err, want)
 		}
+	}
+}
+
+// A failover after long work is retried, although the timeout has passed. A long wait in a queue is not.
+func TestClient_WorkDoesNotCountTowardTimeout(t *testing.T) {
+	for kind, wantTries := range map[ErrorKind]int{ErrUnavailable: 1 + maxExtensions, ErrBusy: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			tries := 0
+			c := NewWithDialer("agent", func(string, time.Duration) (Conn, error) {
+				client, agent := net.Pipe()
+				go func() {
+					for _, _, err := ReadFrame(agent, nil); err == nil; _, _, err = ReadFrame(agent, nil) {
+						tries++
+						for range 100 {
+							time.Sleep(time.Second)
+							WriteFrame(agent, FrameKeepalive, nil)
+						}
+						writeEnd(t, agent, &End{Err: Errorf(kind, "failed")})
+					}
+				}()
+				return client, nil
+			})
+			defer c.Close()
+			if _, err := c.Do(&Call{Method: MethodUpdateJob.Name}, nil); err == nil || tries != wantTries {
+				t.Errorf("kind %d: got %v after %d tries, want an error after %d", kind, err, tries, wantTries)
+			}
+		})
 	}
 }

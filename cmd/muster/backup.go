@@ -59,10 +59,13 @@ func backup(c *cli.Context) error {
 		return fmt.Errorf("%s already exists; use --force to replace it", path)
 	}
 	var head api.BackupPart
+	meter := cmdline.NewMeter(c.App.ErrWriter, "backing up", 0) // it stays while the file is synced
+	defer meter.Clear()
 	write := func(w io.Writer) error {
-		return cmdline.Await(c.Context, func() error { return writeBackup(c, w, &head) })
+		return cmdline.Await(c.Context, func() error { return writeBackup(c, w, meter, &head) })
 	}
 	verify := func(f *os.File) error {
+		meter.Clear()
 		if err := readBackup(c, f, "verifying", restore.Verify); err != nil {
 			return fmt.Errorf("verify the new backup: %w", err)
 		}
@@ -105,14 +108,13 @@ func explainFullDisk(err error) error {
 
 // writeBackup streams a backup from the leader to out, and decodes its header into head. An interrupted stream is an error and is
 // not retried.
-func writeBackup(c *cli.Context, out io.Writer, head *api.BackupPart) error {
+func writeBackup(c *cli.Context, out io.Writer, meter *cmdline.Meter, head *api.BackupPart) error {
 	client, err := api.Connect()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	meter := cmdline.NewMeter(c.App.ErrWriter, "backing up", 0)
-	defer meter.Clear()
+	client.HideProgress()
 	w, err := restore.NewWriter(io.MultiWriter(out, meter))
 	if err != nil {
 		return err
@@ -126,7 +128,7 @@ func writeBackup(c *cli.Context, out io.Writer, head *api.BackupPart) error {
 		case head.Kind == "":
 			*head = p
 		case p.Kind == api.BackupOmitted:
-			meter.Clear()
+			defer meter.Hide()()
 			fmt.Fprintf(c.App.ErrWriter, "muster: warning: the backup lacks %d of the scripts and environments of finished jobs, which an unreachable "+
 				"controller may have; see muster controllers list, and back up again when it has returned\n", p.First)
 			return nil

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -152,6 +153,17 @@ func resume(rerun *sbatch.Rerun, original *api.Original, request *api.SubmitRequ
 		Plan: caller(client, api.MethodPlanResume), Original: caller(client, api.MethodOriginal),
 		Submit: caller(client, api.MethodSubmit), Update: caller(client, api.MethodUpdateJob),
 	}
+	var done, total atomic.Int64
+	cluster.Progress = func(jobs, of int) {
+		done.Store(int64(jobs))
+		total.Store(int64(of))
+	}
+	defer client.ShowProgress(func() string {
+		if total.Load() == 0 {
+			return "finding the jobs behind the original"
+		}
+		return fmt.Sprintf("resuming the jobs behind the original: %d of %d done", done.Load(), total.Load())
+	})()
 	return rerun.Resume(cluster, original, request, id)
 }
 

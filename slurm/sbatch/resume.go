@@ -116,10 +116,9 @@ type Cluster struct {
 	Original func(*api.OriginalRequest, *api.Original) error
 	Submit   func(*api.SubmitRequest, *api.SubmitReply) error
 	Update   func(*api.UpdateRequest, *api.ChangeReply) error
+	// Progress, unless it is nil, is told how many of the jobs are done.
+	Progress func(done, total int)
 }
-
-// maxMovesInCall keeps each update short enough to be answered in time.
-const maxMovesInCall = 200
 
 // Resume lets the owner's jobs behind the original continue with the job that r's request has become, if that takes its place.
 // It returns what it has done, also with an error.
@@ -138,6 +137,9 @@ func (r *Rerun) Resume(cluster Cluster, original *api.Original, request *api.Sub
 	}
 	run := &resumption{Rerun: r, cluster: cluster, ids: map[job.ID]job.ID{}}
 	for i := range plan.Steps {
+		if cluster.Progress != nil {
+			cluster.Progress(len(run.done), len(plan.Steps))
+		}
 		if err := run.take(&plan.Steps[i]); err != nil {
 			return run.done, err
 		}
@@ -172,7 +174,7 @@ func (r *resumption) take(step *api.ResumeStep) error {
 	switch {
 	case step.IsPending:
 		result.Action, result.Dependency = v1.ResumeMoved, formatWait(&step.New, "")
-		if len(r.moves) == maxMovesInCall || len(r.moves) > 0 && r.moves[0].Dependency != result.Dependency {
+		if len(r.moves) == api.JobsInPart || len(r.moves) > 0 && r.moves[0].Dependency != result.Dependency {
 			if err := r.flush(); err != nil {
 				return err
 			}

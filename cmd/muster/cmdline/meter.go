@@ -3,53 +3,57 @@ package cmdline
 import (
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"muster/internal/progress"
+	"muster/internal/statusline"
 	"muster/internal/stdio"
 )
 
-const (
-	quietPeriod = 30 * time.Second // before the first line in a log, which cron would send as mail
-	eraseLine   = "\r\x1b[K"
-)
+// quietPeriod passes before the first line in a log, which cron would send as mail.
+const quietPeriod = 30 * time.Second
 
-// Meter shows the progress of a task by counting the bytes written to it. It redraws one line on a terminal, and
-// otherwise prints lines at growing intervals. It is not safe for concurrent use.
+// Meter shows the progress of a task by counting the bytes written to it. It keeps a status line on a terminal, and
+// otherwise prints lines at growing intervals. Only Clear may be called concurrently with Write.
 type Meter struct {
-	out            io.Writer
-	task           string
-	status         progress.Status
-	log            progress.Log
-	started, shown time.Time
+	out              io.Writer
+	task             string
+	total            int64
+	done             atomic.Int64
+	line             *statusline.Line
+	log              progress.Log
+	started, checked time.Time
 }
 
-// NewMeter returns a Meter for a task of total bytes, or of unknown size if that is 0.
+// NewMeter starts a Meter for a task of total bytes, or of unknown size if that is 0. The caller must call Clear.
 func NewMeter(out io.Writer, task string, total int64) *Meter {
 	now := time.Now()
-	return &Meter{out: out, task: task, status: progress.Status{Total: total}, started: now, shown: now}
+	m := &Meter{out: out, task: task, total: total, started: now, checked: now}
+	m.line = statusline.Start(out, func(elapsed time.Duration) string { return fmt.Sprintf("%s: %s", task, m.status(elapsed)) })
+	return m
+}
+
+func (m *Meter) status(elapsed time.Duration) progress.Status {
+	return progress.Status{Done: m.done.Load(), Total: m.total, ElapsedMS: elapsed.Milliseconds()}
 }
 
 // Write counts b. It never fails.
 func (m *Meter) Write(b []byte) (int, error) {
-	m.status.Done += int64(len(b))
-	if time.Since(m.shown) < time.Second {
+	m.done.Add(int64(len(b)))
+	if time.Since(m.checked) < time.Second {
 		return len(b), nil
 	}
-	m.shown = time.Now()
-	elapsed := m.shown.Sub(m.started)
-	m.status.ElapsedMS = elapsed.Milliseconds()
-	if stdio.IsTerminal(m.out) {
-		fmt.Fprintf(m.out, "%s%s: %s\r", eraseLine, m.task, m.status)
-	} else if elapsed >= quietPeriod && m.log.IsDue(m.status) {
-		fmt.Fprintf(m.out, "muster: %s: %s\n", m.task, m.status)
+	m.checked = time.Now()
+	elapsed := m.checked.Sub(m.started)
+	if status := m.status(elapsed); elapsed >= quietPeriod && !stdio.IsTerminal(m.out) && m.log.IsDue(status) {
+		fmt.Fprintf(m.out, "muster: %s: %s\n", m.task, status)
 	}
 	return len(b), nil
 }
 
-// Clear erases the line on a terminal.
-func (m *Meter) Clear() {
-	if stdio.IsTerminal(m.out) {
-		fmt.Fprint(m.out, eraseLine)
-	}
-}
+// Hide erases the line on a terminal until show is called.
+func (m *Meter) Hide() (show func()) { return m.line.Hide() }
+
+// Clear erases the line on a terminal for good.
+func (m *Meter) Clear() { m.line.Stop() }
