@@ -82,7 +82,8 @@ func Scancel(in *cli.Invocation) int {
 		in.Errorf("%v", err)
 		return 1
 	}
-	defer client.Close()
+	list := &jobList{partSize: api.MaxJobsInRequest} // in smaller parts, a job could start in the place of a canceled one
+	defer list.finish(in, client)
 	if code := o.clusters.Verify(in); code != 0 {
 		return code
 	}
@@ -96,12 +97,24 @@ func Scancel(in *cli.Invocation) int {
 			return code
 		}
 	}
-	var reply api.CancelReply
-	if err := api.MethodCancel.Invoke(client, &o.request, &reply); err != nil {
+	list.jobs = o.request.Jobs
+	replies, err := sendInParts(list, client, func(jobs []string, reply *api.CancelReply) error {
+		part := o.request
+		part.Jobs = jobs
+		return api.MethodCancel.Invoke(client, &part, reply)
+	})
+	var all api.CancelReply
+	for _, reply := range replies {
+		all.Jobs = append(all.Jobs, reply.Jobs...)
+	}
+	if err == nil || len(all.Jobs) > 0 {
+		code = max(code, reportCancelResults(in, o, &all))
+	}
+	if err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}
-	return max(code, reportCancelResults(in, o, &reply))
+	return code
 }
 
 // parseScancelArgs parses the command line and the environment. If it returns nil, the command
@@ -332,8 +345,12 @@ func confirmJobs(in *cli.Invocation, client *api.Client, o *scancelOptions) (cod
 	list := *r
 	list.List = true
 	var reply api.CancelReply
-	if err := api.MethodCancel.Invoke(client, &list, &reply); err != nil {
-		return 0, err
+	for rest, isFirst := r.Jobs, true; isFirst || len(rest) > 0; isFirst = false {
+		list.Jobs = rest[:min(len(rest), api.MaxJobsInRequest)]
+		rest = rest[len(list.Jobs):]
+		if err := api.MethodCancel.Invoke(client, &list, &reply); err != nil {
+			return 0, err
+		}
 	}
 	answers := bufio.NewReader(in.Stdin)
 	*r = api.CancelRequest{Signal: r.Signal, Batch: r.Batch, Full: r.Full, Cron: r.Cron}

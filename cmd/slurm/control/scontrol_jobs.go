@@ -47,17 +47,24 @@ func jobAction(name string) func(*cli.Invocation, *ScontrolOptions, []string) in
 			}
 			request.Jobs = append(request.Jobs, ids...)
 		}
-		var reply api.ChangeReply
-		if code := sendChange(in, api.MethodControlJob, request, &reply); code != 0 {
-			return code
+		partSize := api.JobsInPart
+		if name == "top" { // it orders its jobs among each other
+			partSize = len(request.Jobs)
 		}
-		code := reportFailures(in, o, &reply)
-		if code != 0 && isHoldOrRelease(name) && !o.quiet {
-			if last := reply.Failures[len(reply.Failures)-1]; !last.PerTask {
-				fmt.Fprintf(in.Stderr, "slurm_suspend error:%s\n", last.Text)
+		send := func(client *api.Client, jobs []string, reply *api.ChangeReply) error {
+			part := *request
+			part.Jobs = jobs
+			return api.MethodControlJob.Invoke(client, &part, reply)
+		}
+		return changeJobs(in, request.Jobs, partSize, send, func(reply *api.ChangeReply) int {
+			code := reportFailures(in, o, reply)
+			if code != 0 && isHoldOrRelease(name) && !o.quiet {
+				if last := reply.Failures[len(reply.Failures)-1]; !last.PerTask {
+					fmt.Fprintf(in.Stderr, "slurm_suspend error:%s\n", last.Text)
+				}
 			}
-		}
-		return code
+			return code
+		})
 	}
 }
 
@@ -130,19 +137,24 @@ func sendChangeWithPrefix[Request, Reply wire.Message](in *cli.Invocation, prefi
 	}
 	defer client.Close()
 	if err := m.Invoke(client, request, reply); err != nil {
-		var e *api.Error
-		if !errors.As(err, &e) {
-			in.Errorf("%v", err)
-			return 1
-		}
-		fmt.Fprint(in.Stdout, e.Output)
-		fmt.Fprintln(in.Stderr, prefix+e.Text)
-		if e.Hint != "" {
-			fmt.Fprintf(in.Stderr, "scontrol: %s\n", e.Hint)
-		}
-		return 1
+		return reportChangeError(in, prefix, err)
 	}
 	return 0
+}
+
+// reportChangeError prints the error of a whole RPC, with prefix if it is the controller's, and returns exit code 1.
+func reportChangeError(in *cli.Invocation, prefix string, err error) int {
+	e, ok := errors.AsType[*api.Error](err)
+	if !ok {
+		in.Errorf("%v", err)
+		return 1
+	}
+	fmt.Fprint(in.Stdout, e.Output)
+	fmt.Fprintln(in.Stderr, prefix+e.Text)
+	if e.Hint != "" {
+		fmt.Fprintf(in.Stderr, "scontrol: %s\n", e.Hint)
+	}
+	return 1
 }
 
 // reportFailures prints the controller's output and the targets that were not changed. It returns

@@ -227,6 +227,9 @@ func sendUpdate(in *cli.Invocation, o *ScontrolOptions, action string, entity sl
 			return 1
 		}
 	}
+	if entity == slurm.UpdateJob {
+		return updateJobs(in, o, request)
+	}
 	var reply api.ChangeReply
 	if code := sendChange(in, updateMethod(entity), request, &reply); code != 0 {
 		return code
@@ -234,9 +237,29 @@ func sendUpdate(in *cli.Invocation, o *ScontrolOptions, action string, entity sl
 	if slices.ContainsFunc(request.Pairs, setsCPUBind) {
 		fmt.Fprintln(in.Stderr, "scontrol: warning: CpuBind is recorded but has no effect; bind tasks with srun --cpu-bind")
 	}
-	code := reportFailures(in, o, &reply)
-	jobWasUpdated := code == 0 && entity == slurm.UpdateJob && action == "update"
-	if jobs, resized := resizedJobs(request.Pairs); resized && jobWasUpdated {
+	return reportFailures(in, o, &reply)
+}
+
+// updateJobs sends an update of jobs and returns the exit code.
+func updateJobs(in *cli.Invocation, o *ScontrolOptions, request *api.UpdateRequest) int {
+	var jobs []string
+	var fields []api.Pair
+	for _, p := range request.Pairs {
+		if p.Name == "JobId" {
+			jobs = append(jobs, slurm.SplitOutsideBrackets(strings.Trim(p.Value, ","), ',')...)
+		} else {
+			fields = append(fields, p)
+		}
+	}
+	send := func(client *api.Client, part []string, reply *api.ChangeReply) error {
+		if len(part) == len(jobs) {
+			return api.MethodUpdateJob.Invoke(client, request, reply)
+		}
+		pairs := append([]api.Pair{{Name: "JobId", Value: strings.Join(part, ",")}}, fields...)
+		return api.MethodUpdateJob.Invoke(client, &api.UpdateRequest{Action: request.Action, Pairs: pairs}, reply)
+	}
+	code := changeJobs(in, jobs, api.JobsInPart, send, func(reply *api.ChangeReply) int { return reportFailures(in, o, reply) })
+	if jobs, resized := resizedJobs(request.Pairs); resized && code == 0 {
 		return writeResizeScripts(in, jobs)
 	}
 	return code
