@@ -30,7 +30,7 @@ func outcomeAdvice(call *Call) string {
 	method := LookUpMethod(call.Method)
 	var request SubmitRequest
 	switch {
-	case method.ReadOnly || method.LongPoll || method.Unbuffered || method.ServedByAgent:
+	case method.ReadOnly || method.LongPoll || method.Unbuffered || method.ServedByAgent || isDryRun(call):
 		return ""
 	case call.Method != MethodSubmit.Name && call.Method != MethodAllocate.Name:
 		return "the change may have been applied: check its effect before you repeat it"
@@ -38,4 +38,17 @@ func outcomeAdvice(call *Call) string {
 		return ""
 	}
 	return "the job may have been submitted: check with squeue --me and sacct before you submit it again"
+}
+
+// isDryRun reports whether a call only previews a change.
+func isDryRun(call *Call) bool {
+	switch call.Method {
+	case MethodConfigure.Name:
+		var request ConfigureRequest
+		return wire.Decode(call.Body, &request) == nil && !request.Commit
+	case MethodAccountingChange.Name:
+		var request AccountingChange
+		return wire.Decode(call.Body, &request) == nil && !request.Commit
+	}
+	return false
 }
