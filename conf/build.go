@@ -2,6 +2,7 @@ package conf
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"muster/internal/hostlist"
@@ -18,6 +19,8 @@ type builder struct {
 	nodes  []string // node names, in file order
 	// tableNodes has the hardware of each [[node]] table.
 	tableNodes []partition.Node
+	// hasScratchNodes is set if any [[node]] table has a scratch directory of its own.
+	hasScratchNodes bool
 	// definedAt maps "kind name" to the path that first defined the name.
 	definedAt map[string]string
 }
@@ -43,6 +46,10 @@ func (b *builder) build() *File {
 	b.buildControllers()
 	b.buildWeb()
 	b.buildGateway()
+	b.hasScratchNodes = slices.ContainsFunc(s.Nodes, hasOwnScratch)
+	// A node is large, and a file may have a table for each.
+	b.tableNodes = slices.Grow(b.tableNodes, len(s.Nodes))
+	b.file.Cluster.Nodes = slices.Grow(b.file.Cluster.Nodes, len(s.Nodes))
 	for i := range s.Nodes {
 		b.addNodes(tablePath("node", i), &s.Nodes[i])
 	}

@@ -57,12 +57,13 @@ func (d *decoder) hasFailed(path string) bool {
 // setting of every key.
 func (d *decoder) decodeTable(path string, raw map[string]any, into any) []setting {
 	v := reflect.ValueOf(into).Elem()
-	return d.decodeKeys(path, raw, keysOf(v.Type()), v)
+	keys := keysOf(v.Type())
+	return d.decodeKeys(path, raw, keys, namesByTable(keys), v)
 }
 
-func (d *decoder) decodeKeys(path string, raw map[string]any, keys []key, into reflect.Value) []setting {
+func (d *decoder) decodeKeys(path string, raw map[string]any, keys []key, known map[string][]string, into reflect.Value) []setting {
 	written := map[string]any{}
-	d.flatten(path, raw, written, namesByTable(path, keys))
+	d.flatten(path, "", raw, written, known)
 	out := make([]setting, len(keys))
 	for i := range keys {
 		k := &keys[i]
@@ -71,7 +72,7 @@ func (d *decoder) decodeKeys(path string, raw map[string]any, keys []key, into r
 		out[i] = setting{key: k, value: none}
 		if value := k.tagValue("default"); value != nil {
 			out[i].value = d.decodeValue(at, k, value, field)
-			if k.Tag.Get("since") != "" { // or no file could be applied before the upgrade is finalized
+			if k.tags["since"] != "" { // or no file could be applied before the upgrade is finalized
 				field.SetZero()
 			}
 		}
@@ -81,10 +82,10 @@ func (d *decoder) decodeKeys(path string, raw map[string]any, keys []key, into r
 			continue
 		}
 		out[i].stated = value
-		if kind := k.Tag.Get("names"); kind != "" {
+		if kind := k.tags["names"]; kind != "" {
 			value = d.decodeNames(at, k, naming.Kind(kind), value)
 		}
-		since, _ := strconv.Atoi(k.Tag.Get("since")) // 0 if it is missing
+		since, _ := strconv.Atoi(k.tags["since"]) // 0 if it is missing
 		if version.Cluster(since) > d.need.Version {
 			d.need = wire.Need{Version: version.Cluster(since), Field: "the key " + k.name + inTableSuffix(cmp.Or(path, k.table))}
 		}
@@ -105,11 +106,12 @@ func isEmpty(field reflect.Value) bool {
 	return field.IsZero() || (field.Kind() == reflect.Slice || field.Kind() == reflect.Map) && field.Len() == 0
 }
 
-// namesByTable returns the names of the keys and tables that each table at or below path may contain.
-func namesByTable(path string, keys []key) map[string][]string {
+// namesByTable returns the names of the keys and tables that a table with the given keys may contain, under "", and those of
+// each table within it.
+func namesByTable(keys []key) map[string][]string {
 	names := map[string][]string{}
 	for i := range keys {
-		for at := joinPath(path, keys[i].path()); at != path; {
+		for at := keys[i].path(); at != ""; {
 			table, name := splitPath(at)
 			if !slices.Contains(names[table], name) {
 				names[table] = append(names[table], name)
@@ -121,17 +123,18 @@ func namesByTable(path string, keys []key) map[string][]string {
 }
 
 // flatten adds the values of a table and of the tables within it to byPath, and reports the keys that are not known.
-func (d *decoder) flatten(path string, raw, byPath map[string]any, known map[string][]string) {
+// inner is the table's key in known.
+func (d *decoder) flatten(path, inner string, raw, byPath map[string]any, known map[string][]string) {
 	for _, name := range slices.Sorted(maps.Keys(raw)) {
 		at := joinPath(path, name)
 		table, isTable := raw[name].(map[string]any)
 		switch {
-		case !slices.Contains(known[path], name):
-			d.fail(at, "unknown key %s%s%s", name, inTableSuffix(path), suggestKey(name, known[path]))
-		case known[at] == nil:
+		case !slices.Contains(known[inner], name):
+			d.fail(at, "unknown key %s%s%s", name, inTableSuffix(path), suggestKey(name, known[inner]))
+		case known[joinPath(inner, name)] == nil:
 			byPath[at] = raw[name]
 		case isTable:
-			d.flatten(at, table, byPath, known)
+			d.flatten(at, joinPath(inner, name), table, byPath, known)
 		default:
 			d.fail(at, "%s is a table: write [%s] and its keys below it", name, at)
 		}
@@ -218,9 +221,10 @@ func (d *decoder) decodeTableArray(path string, k *key, raw any, field reflect.V
 	}
 	keys := keysOf(k.Type.Elem())
 	field.Set(reflect.MakeSlice(k.Type, len(list), len(list)))
+	known := namesByTable(keys)
 	var entries [][]setting
 	for i, table := range list {
-		entries = append(entries, d.decodeKeys(tablePath(path, i), table, keys, field.Index(i)))
+		entries = append(entries, d.decodeKeys(tablePath(path, i), table, keys, known, field.Index(i)))
 	}
 	return entries
 }

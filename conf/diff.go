@@ -105,11 +105,15 @@ func namedTables(array setting) []namedTable {
 
 // nodeTables returns one entry per node, with the settings of its [[node]] table.
 func nodeTables(f *File, array setting) []namedTable {
-	var out []namedTable
+	daemons := make(map[string]Daemon, len(f.Nodes))
+	for _, d := range f.Nodes {
+		daemons[d.Name] = d
+	}
+	out := make([]namedTable, 0, len(f.Nodes))
 	for i, entry := range array.entries {
 		names, _ := hostlist.Expand(f.schema.Nodes[i].Names) // validated during parsing
 		for _, name := range names {
-			d, _ := f.Node(name)
+			d := daemons[name]
 			settings := slices.Clone(entry[1:])
 			for k := range settings {
 				switch settings[k].key.name {

@@ -183,6 +183,7 @@ func (d *NodeDefiner) define(values map[string]any) ([]partition.Node, error) {
 	if err := b.firstProblem(); err != nil {
 		return nil, err
 	}
+	b.hasScratchNodes = slices.ContainsFunc(d.schema.Nodes, hasOwnScratch)
 	b.addNodes("node", &table)
 	if err := b.firstProblem(); err != nil {
 		return nil, err

@@ -84,10 +84,14 @@ func omittedSettings(active, next *File) []placedSetting {
 	for i, s := range next.settings {
 		old := active.settings[i]
 		add(s.key.table, old, s)
+		byName := make(map[string][]setting, len(old.entries))
+		for _, entry := range slices.Backward(old.entries) { // the first with a name wins
+			byName[entry[0].value] = entry
+		}
 		for at, entry := range s.entries {
-			match := slices.IndexFunc(old.entries, func(e []setting) bool { return e[0].value == entry[0].value })
-			for k := 0; match >= 0 && k < len(entry); k++ {
-				add(tablePath(s.key.path(), at), old.entries[match][k], entry[k])
+			table := tablePath(s.key.path(), at)
+			for k, was := range byName[entry[0].value] {
+				add(table, was, entry[k])
 			}
 		}
 	}

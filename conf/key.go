@@ -17,6 +17,9 @@ type key struct {
 	name    string
 	subject string
 	syntax  valueType // zero for an array of tables
+
+	// tags holds the tags that every table of an array needs again, because a lookup has to scan past the long doc tag.
+	tags map[string]string
 }
 
 // keysOf returns the keys that a struct and the structs within it declare.
@@ -26,7 +29,7 @@ func keysOf(t reflect.Type) []key {
 		subject := f.Tag.Get("subject")
 		if path := f.Tag.Get("toml"); path != "" {
 			table, name := splitPath(path)
-			keys = append(keys, key{StructField: f, table: table, name: name, subject: subject, syntax: typeOf(f)})
+			keys = append(keys, key{StructField: f, table: table, name: name, subject: subject, syntax: typeOf(f), tags: decodingTags(f.Tag)})
 		} else if f.Type.Kind() == reflect.Struct {
 			for _, k := range keysOf(f.Type) {
 				k.Index = slices.Concat(f.Index, k.Index)
@@ -36,6 +39,16 @@ func keysOf(t reflect.Type) []key {
 		}
 	}
 	return keys
+}
+
+func decodingTags(tag reflect.StructTag) map[string]string {
+	tags := map[string]string{}
+	for _, name := range []string{"default", "recommended", "min", "max", "since", "names"} {
+		if text, ok := tag.Lookup(name); ok {
+			tags[name] = text
+		}
+	}
+	return tags
 }
 
 // Key is the declaration of a key that has a value.
@@ -74,11 +87,11 @@ func (k *key) isTableArray() bool {
 func (k *key) isList() bool { return k.Type.Kind() == reflect.Slice && !k.syntax.yieldsSlice }
 
 // isRecommended reports whether the key's default depends on the cluster's choice of defaults.
-func (k *key) isRecommended() bool { return k.Tag.Get("recommended") != "" }
+func (k *key) isRecommended() bool { return k.tags["recommended"] != "" }
 
 // tagValue returns a default, recommended, min or max tag as the TOML parser would, or nil if there is none.
 func (k *key) tagValue(name string) any {
-	text, ok := k.Tag.Lookup(name)
+	text, ok := k.tags[name]
 	if !ok {
 		return nil
 	}
@@ -101,7 +114,7 @@ func (k *key) tagValue(name string) any {
 // parse converts a TOML value, or an item of a list, and checks it against min and max.
 func (k *key) parse(raw any) (reflect.Value, error) {
 	value, err := k.syntax.parse(raw)
-	if high := k.Tag.Get("max"); err != nil && high != "" && k.Tag.Get("type") == "" {
+	if high := k.tags["max"]; err != nil && high != "" && k.Tag.Get("type") == "" {
 		return value, fmt.Errorf("want a number from %s to %s, got %s", cmp.Or(k.Tag.Get("min"), "0"), high, describe(raw))
 	}
 	if err != nil || !value.CanUint() {

@@ -72,7 +72,8 @@ func joinPath(table, key string) string {
 // bareKey strips opening brackets, whitespace and quotes from a key.
 func bareKey(key string) string {
 	return strings.Map(func(r rune) rune {
-		if strings.ContainsRune("[ \t\"'", r) {
+		switch r {
+		case '[', ' ', '\t', '"', '\'':
 			return -1
 		}
 		return r

@@ -59,7 +59,7 @@ func (b *builder) addNodes(path string, n *nodeTable) {
 		b.file.Cluster.Nodes = append(b.file.Cluster.Nodes, partition.Node{
 			Name: name, Declared: shape, GRES: inventory, Features: n.Features, Active: n.Features,
 			Omitted: omitted, Weight: valueOr(n.Weight, 1), Address: addresses[i], Port: portAt(n.Port, i), HostName: name,
-			Scratch: scratch, NoStaging: n.Scratch == "none" || scratch == "" && b.hasScratchNodes(), GPUMonitor: monitor,
+			Scratch: scratch, NoStaging: n.Scratch == "none" || scratch == "" && b.hasScratchNodes, GPUMonitor: monitor,
 			State: initial.State, Flags: initial.Flags, Reason: initial.Reason, SuspendTime: initial.SuspendTime,
 		})
 		b.file.Nodes = append(b.file.Nodes, Daemon{

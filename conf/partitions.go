@@ -162,13 +162,16 @@ func (b *builder) billingWeights(path string, list []string) []job.TRESWeight {
 
 // sparePoolSize validates and returns a partition's spare_nodes.
 func (b *builder) sparePoolSize(path string, p *partitionTable) uint32 {
+	if p.SpareNodes == 0 {
+		return 0
+	}
 	cluster := &b.file.Cluster
 	selector, _ := cluster.NodeSelector(p.Nodes) // partitionNodes reports the error
 	nodes := len(selector.Select(cluster.DeclaredNodes()))
 	if selector.IsOpen() {
 		nodes += cluster.NodeLimit() - len(cluster.Nodes)
 	}
-	if p.SpareNodes > 0 && int(p.SpareNodes) >= nodes {
+	if int(p.SpareNodes) >= nodes {
 		b.fail(path+".spare_nodes", "partition %s: spare_nodes %d leaves none of its %d nodes for jobs; make the pool smaller", p.Name, p.SpareNodes, nodes)
 	}
 	return p.SpareNodes

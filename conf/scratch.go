@@ -2,7 +2,6 @@ package conf
 
 import (
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -47,7 +46,5 @@ func isCleanSubdir(dir string) bool {
 // isWithin reports whether dir is other or one of its descendants.
 func isWithin(dir, other string) bool { return strings.HasPrefix(dir+"/", other+"/") }
 
-// hasScratchNodes reports whether any [[node]] table has a scratch directory of its own.
-func (b *builder) hasScratchNodes() bool {
-	return slices.ContainsFunc(b.schema.Nodes, func(n nodeTable) bool { return n.Scratch != "" && n.Scratch != "none" })
-}
+// hasOwnScratch reports whether a [[node]] table has a scratch directory of its own.
+func hasOwnScratch(n nodeTable) bool { return n.Scratch != "" && n.Scratch != "none" }

@@ -35,15 +35,29 @@ type NodeSelector struct {
 // NodeSelector resolves a partition's node list: AllNodes, or a hostlist expression of nodes and node
 // sets. It does not check that the nodes exist.
 func (c *Cluster) NodeSelector(list string) (NodeSelector, error) {
+	return newNodeSelector(list, c.nodeSetsByName())
+}
+
+func (c *Cluster) nodeSetsByName() map[string]*NodeSet {
+	sets := make(map[string]*NodeSet, len(c.NodeSets))
+	for i := range slices.Backward(c.NodeSets) { // the first with a name wins, as in NodeSet
+		sets[c.NodeSets[i].Name] = &c.NodeSets[i]
+	}
+	return sets
+}
+
+func newNodeSelector(list string, sets map[string]*NodeSet) (NodeSelector, error) {
 	var s NodeSelector
 	words, err := s.expand(list)
 	if err != nil {
 		return s, err
 	}
 	seen := make(map[string]bool, len(words))
+	seenSets := map[*NodeSet]bool{}
 	for _, word := range words {
 		names := []string{word}
-		if set := c.NodeSet(word); set != nil && !slices.Contains(s.Sets, word) {
+		if set := sets[word]; set != nil && !seenSets[set] {
+			seenSets[set] = true
 			s.Sets = append(s.Sets, word)
 			if set.Feature != "" {
 				s.Features = append(s.Features, set.Feature)
@@ -146,8 +160,9 @@ func (c *Cluster) AllowsDynamicNodes() bool { return c.NodeLimit() > len(c.Nodes
 // and that no [[node]] table has. c must be valid.
 func (c *Cluster) NamesWithoutTable() []string {
 	var names []string
+	sets := c.nodeSetsByName()
 	add := func(list string) {
-		selector, _ := c.NodeSelector(list)
+		selector, _ := newNodeSelector(list, sets)
 		names = append(names, selector.Names...)
 	}
 	for i := range c.Partitions {

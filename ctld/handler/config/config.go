@@ -78,7 +78,9 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 		defer core.SubmitFilter().Stop() // so that the script reads its own files again
 	}
 	p := preview{snap: snap, after: after, isUndo: req.RollbackTo != 0, newControllers: req.RollbackTo != 0 || listsMembers(after, core.Controllers())}
-	if err := p.compute(); err != nil {
+	if err := p.compute(ctx); ctx.Err() != nil {
+		return nil, ctx.Err()
+	} else if err != nil {
 		return nil, api.Invalid(req.Name + ": " + err.Error())
 	}
 	if err := p.checkNames(req.Name); err != nil {
@@ -99,7 +101,11 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 			return nil, err
 		}
 		file := localFile{parsed: after, host: r.Caller.Host, modified: core.Now() - job.Time(req.FileAgeMS) - job.Time(r.AgeMS)}
-		if reason := file.staleReason(snap); reason != "" && !sameText {
+		reason, err := file.staleReason(ctx, snap)
+		if err != nil {
+			return nil, err
+		}
+		if reason != "" && !sameText {
 			return nil, staleFileError(req.Name, reason, reply.Serial, p.changes)
 		}
 		req.Base = reply.Serial // a concurrent change would make the file stale

@@ -3,6 +3,7 @@ package config
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,8 +28,16 @@ type drift struct {
 
 // findDrift returns the differences between the running cluster and the file after, other than those
 // between the active file before and after.
-func findDrift(snap *state.Snapshot, before, after *conf.File) *drift {
-	d := &drift{live: snap, base: snap.TryConfiguration(snap.Cluster()), next: snap.TryConfiguration(&after.Cluster)}
+// It fails only if ctx is done.
+func findDrift(ctx context.Context, snap *state.Snapshot, before, after *conf.File) (*drift, error) {
+	d := &drift{live: snap, base: snap.TryConfiguration(snap.Cluster())}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	d.next = snap.TryConfiguration(&after.Cluster)
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
 	d.compareNodes()
 	d.comparePartitions()
 	exclusions := func(e partition.SuspendExclusions) []auditfields.Field {
@@ -41,7 +50,7 @@ func findDrift(snap *state.Snapshot, before, after *conf.File) *drift {
 	for _, change := range reverted(exclusions(snap.Cluster().Power.Exclusions), exclusions(before.Cluster.Power.Exclusions), exclusions(after.Cluster.Power.Exclusions)) {
 		d.addLine("~ power: %s", change)
 	}
-	return d
+	return d, nil
 }
 
 func (d *drift) addLine(format string, args ...any) {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -34,13 +35,26 @@ type preview struct {
 }
 
 // compute fills in changes, effects and ends. It returns an error if the file changes a setting
-// that cannot be changed.
-func (p *preview) compute() error {
-	before, err := conf.ParseAccepted("the active configuration", []byte(p.snap.Cluster().Source), p.snap.Cluster().Defaults)
-	if err != nil {
-		return err
+// that cannot be changed. Each step takes time in proportion to the nodes, so it stops after any of them if ctx is done.
+func (p *preview) compute(ctx context.Context) error {
+	for _, step := range []func() error{p.parseActive, p.compareFiles, p.noteConsequences, func() error { return p.tryFile(ctx) }} {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := step(); err != nil {
+			return err
+		}
 	}
-	p.before = before
+	return nil
+}
+
+func (p *preview) parseActive() (err error) {
+	p.before, err = conf.ParseAccepted("the active configuration", []byte(p.snap.Cluster().Source), p.snap.Cluster().Defaults)
+	return err
+}
+
+func (p *preview) compareFiles() error {
+	before := p.before
 	if before.Cluster.Name != p.after.Cluster.Name {
 		return errFixedName
 	}
@@ -55,6 +69,10 @@ func (p *preview) compute() error {
 		p.noteDaemonEffects(&c)
 	}
 	p.noteShorterRetention(&before.Cluster.Limits.Retention, &p.after.Cluster.Limits.Retention)
+	return nil
+}
+
+func (p *preview) noteConsequences() error {
 	p.noteSplitNames()
 	p.noteRevocations()
 	p.noteLosses()
@@ -64,9 +82,17 @@ func (p *preview) compute() error {
 	p.noteHiddenGPUs()
 	p.noteRemovedPartitions()
 	p.noteUnresponsiveNodes()
-	d := findDrift(p.snap, before, p.after)
+	return nil
+}
+
+// tryFile reports what only a trial application of the file shows.
+func (p *preview) tryFile(ctx context.Context) error {
+	d, err := findDrift(ctx, p.snap, p.before, p.after)
+	if err != nil {
+		return err
+	}
 	p.noteDrift(d)
-	return p.checkDormant(before, d.next)
+	return p.checkDormant(p.before, d.next)
 }
 
 // checkNames refuses the invalid names that the file adds to those that the cluster has.
@@ -88,10 +114,10 @@ func (p *preview) noteSplitNames() {
 	c := p.snap.Cluster()
 	stored := slices.Concat(c.Policy.Permissions.Administrators, c.HTTP.OIDC.SystemUsers)
 	for _, t := range c.Partitions {
-		stored = slices.Concat(stored, t.AllowAccounts, t.DenyAccounts, t.AllowGroups, t.AllowQOS, t.DenyQOS)
+		stored = append(stored, slices.Concat(t.AllowAccounts, t.DenyAccounts, t.AllowGroups, t.AllowQOS, t.DenyQOS)...)
 	}
 	for _, r := range c.Rules {
-		stored = slices.Concat(stored, r.Users, r.Groups, r.Accounts, r.QOS)
+		stored = append(stored, slices.Concat(r.Users, r.Groups, r.Accounts, r.QOS)...)
 	}
 	for _, name := range stored {
 		if items := naming.Split(name); len(items) > 0 && items[0] != name {
@@ -202,9 +228,11 @@ func (p *preview) noteLosses() {
 
 // noteRemovedPartitions reports jobs in partitions that the file removes.
 func (p *preview) noteRemovedPartitions() {
-	exists := func(name string) bool {
-		return slices.ContainsFunc(p.after.Cluster.Partitions, func(n partition.Partition) bool { return n.Name == name })
+	kept := map[string]bool{}
+	for i := range p.after.Cluster.Partitions {
+		kept[p.after.Cluster.Partitions[i].Name] = true
 	}
+	exists := func(name string) bool { return kept[name] }
 	pending := map[string]int{}
 	running := map[string]int{}
 	for j := range p.snap.PendingJobs() {
@@ -230,9 +258,10 @@ func (p *preview) noteRemovedPartitions() {
 // noteUnresponsiveNodes reports nodes that cannot receive the new configuration now.
 func (p *preview) noteUnresponsiveNodes() {
 	var names []string
+	tables := p.after.Cluster.NodeTables()
 	for n := range p.snap.Nodes() {
 		unresponsive := n.State == partition.NodeDown || n.Flags&partition.NodeNotResponding != 0
-		isKept := n.Dynamic != nil || nodeNamed(p.after, n.Name) != nil
+		isKept := n.Dynamic != nil || tables[n.Name] != nil
 		if n.BootID != "" && !n.IsOff() && unresponsive && isKept {
 			names = append(names, n.Name)
 		}
@@ -240,13 +269,4 @@ func (p *preview) noteUnresponsiveNodes() {
 	if len(names) > 0 {
 		p.addEffect("node %s: not responding; it keeps the old configuration and receives no jobs until it reconnects", hostlist.Compress(names))
 	}
-}
-
-func nodeNamed(f *conf.File, name string) *partition.Node {
-	for i := range f.Cluster.Nodes {
-		if n := &f.Cluster.Nodes[i]; n.Name == name {
-			return n
-		}
-	}
-	return nil
 }

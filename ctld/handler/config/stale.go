@@ -1,6 +1,7 @@
 package config
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,33 +22,37 @@ type localFile struct {
 
 // staleReason returns why the file is out of date, or "" if it is an edit of the current
 // configuration. Applying a configuration updates no file, so the other hosts' copies go stale.
-func (f *localFile) staleReason(snap *state.Snapshot) string {
+func (f *localFile) staleReason(ctx context.Context, snap *state.Snapshot) (string, error) {
 	current := snap.Configuration()
 	history := snap.Configurations()
 	for _, earlier := range slices.Backward(history) {
 		if earlier.Source == f.parsed.Cluster.Source {
-			return fmt.Sprintf("it is the text of the earlier configuration %d", earlier.Serial)
+			return fmt.Sprintf("it is the text of the earlier configuration %d", earlier.Serial), nil
 		}
 	}
 	if f.modified < current.At {
 		age := time.Duration(current.At-f.modified) * time.Millisecond
-		return fmt.Sprintf("it was last modified %s before configuration %d was applied", age, current.Serial)
+		return fmt.Sprintf("it was last modified %s before configuration %d was applied", age, current.Serial), nil
 	}
 	// On the host that applied the current configuration, a revert is taken as deliberate.
 	if f.host == current.By.Host {
-		return ""
+		return "", nil
 	}
-	if base := f.closestConfiguration(history); base != current.Serial {
-		return fmt.Sprintf("it appears to be an edit of the earlier configuration %d", base)
+	base, err := f.closestConfiguration(ctx, history)
+	if err != nil || base == current.Serial {
+		return "", err
 	}
-	return ""
+	return fmt.Sprintf("it appears to be an edit of the earlier configuration %d", base), nil
 }
 
 // closestConfiguration returns the serial of the configuration from which the file differs in the
 // fewest settings, preferring the newest.
-func (f *localFile) closestConfiguration(history []*state.Configuration) (serial uint64) {
+func (f *localFile) closestConfiguration(ctx context.Context, history []*state.Configuration) (serial uint64, err error) {
 	fewest := 0
 	for _, c := range slices.Backward(history) {
+		if err := ctx.Err(); err != nil {
+			return 0, err
+		}
 		file, err := conf.ParseAccepted("an earlier configuration", []byte(c.Source), c.Defaults)
 		if err != nil {
 			continue // it cannot be the base of a valid file
@@ -58,7 +63,7 @@ func (f *localFile) closestConfiguration(history []*state.Configuration) (serial
 			fewest = changes
 		}
 	}
-	return serial
+	return serial, nil
 }
 
 // staleFileError returns the rejection of a stale file, with the changes that it would make to the
