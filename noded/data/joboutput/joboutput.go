@@ -1,22 +1,18 @@
 // Package joboutput reads parts of jobs' output files for muster logs and the REST API. Each read runs in a helper
-// process with the rights of a user; see package fileread.
+// process with the rights of a user; see package fileread. The consecutive parts of a file are read by one process.
 package joboutput
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
+	"slices"
 	"sync"
 	"time"
 
 	"muster/api/pb"
-	"muster/internal/capture"
 	"muster/internal/nss"
-	"muster/internal/siteprogram"
 	"muster/noded/data/joboutput/fileread"
 	"muster/noded/shepherd"
 )
@@ -29,8 +25,8 @@ const (
 	// forever.
 	maxHelpers        = 32
 	maxHelpersPerUser = 4
-	// maxResponseBytes leaves room for the base64 encoding of the data.
-	maxResponseBytes = 2 * fileread.MaxBytes
+	// idleTimeout is how long a helper waits for the request for the next part of a file. At most maxHelpers do so.
+	idleTimeout = 2 * time.Second
 )
 
 // Reader reads files as their users. It is safe for concurrent use.
@@ -39,14 +35,17 @@ type Reader struct {
 	names   *nss.Resolver
 	timeout time.Duration
 
+	idleTimeout time.Duration
+
 	mu      sync.Mutex
 	total   int
 	helpers map[uint32]int // by UID
+	idle    map[*helper]*time.Timer
 }
 
 // NewReader returns a Reader. program is the path of muster-shepherd.
 func NewReader(program string, names *nss.Resolver) *Reader {
-	return &Reader{program: program, names: names, timeout: readTimeout, helpers: map[uint32]int{}}
+	return &Reader{program: program, names: names, timeout: readTimeout, idleTimeout: idleTimeout, helpers: map[uint32]int{}, idle: map[*helper]*time.Timer{}}
 }
 
 // Read reads a part of a file. It returns within a few seconds, even if the helper is stuck.
@@ -109,30 +108,67 @@ var statuses = map[fileread.Status]pb.OutputChunk_Status{
 }
 
 func (r *Reader) runHelper(ctx context.Context, request *pb.OutputRequest) (*pb.OutputChunk, error) {
-	input, err := json.Marshal(fileread.Request{Path: request.Path, Offset: request.Offset, Limit: int64(request.Limit), Search: request.Search, Stat: request.Stat})
-	if err != nil {
-		return nil, err
-	}
 	account, err := r.names.NamedAccount(ctx, request.Uid, request.User, nss.ShortWait)
 	if err != nil {
 		return nil, fmt.Errorf("read job output: %w", err)
 	}
-	output := capture.Tail{Max: maxResponseBytes}
 	args := shepherd.HelperArgs(r.program, fileread.Command, request.Uid, account.PrimaryGroup(request.Gid), account.GIDs)
-	err = siteprogram.Run(ctx, r.timeout, args, func(cmd *exec.Cmd) {
-		cmd.Dir = "/"
-		cmd.Env = []string{"GOMAXPROCS=1"}
-		cmd.Stdin = bytes.NewReader(input)
-		cmd.Stdout = &output
+	h, response, err := r.ask(ctx, args, &fileread.Request{
+		Path: request.Path, Offset: request.Offset, Limit: int64(request.Limit), Search: request.Search, Stat: request.Stat, WantsRawData: true,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("read job output: %w: %s", err, bytes.TrimSpace(output.Bytes))
-	}
-	var response fileread.Response
-	if err := json.Unmarshal(output.Bytes, &response); err != nil {
 		return nil, fmt.Errorf("read job output: %w", err)
 	}
-	return toChunk(&response), nil
+	hasMore := response.RawBytes > 0 && response.Offset+int64(response.RawBytes) < response.Size
+	if !hasMore || !r.keep(h) {
+		h.stop()
+	}
+	return toChunk(response), nil
+}
+
+// ask has an idle or a new helper with the given arguments answer a request.
+func (r *Reader) ask(ctx context.Context, args []string, request *fileread.Request) (*helper, *fileread.Response, error) {
+	if h := r.takeIdle(args); h != nil {
+		response, err := h.ask(ctx, request)
+		if err == nil || ctx.Err() != nil { // otherwise it may have been killed, as by an epilog
+			return h, response, err
+		}
+	}
+	h, err := startHelper(args)
+	if err != nil {
+		return nil, nil, err
+	}
+	response, err := h.ask(ctx, request)
+	return h, response, err
+}
+
+// keep makes a helper idle, and stops it unless it is taken in time. It reports false if too many are idle.
+func (r *Reader) keep(h *helper) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.idle) >= maxHelpers {
+		return false
+	}
+	r.idle[h] = time.AfterFunc(r.idleTimeout, func() {
+		h.stop()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.idle, h)
+	})
+	return true
+}
+
+// takeIdle returns an idle helper with the given arguments, or nil.
+func (r *Reader) takeIdle(args []string) *helper {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for h, timer := range r.idle {
+		if slices.Equal(h.args, args) && timer.Stop() {
+			delete(r.idle, h)
+			return h
+		}
+	}
+	return nil
 }
 
 func toChunk(response *fileread.Response) *pb.OutputChunk {

@@ -54,6 +54,57 @@ func TestRead_Bounds(t *testing.T) {
 	}
 }
 
+func TestRead_OneHelperReadsConsecutiveParts(t *testing.T) {
+	starts := filepath.Join(t.TempDir(), "starts")
+	const answer = `read request && printf '{"Offset":%d,"Size":6,"RawBytes":2}\n%s' `
+	for name, test := range map[string]struct {
+		script     string
+		want       string
+		wantStarts int
+	}{
+		"a current helper":        {answer + "0 ab\n" + answer + "2 cd\n" + answer + "4 ef\nread request", "abcdef", 1},
+		"a helper that is killed": {answer + "0 ab", "ababab", 3},
+		"a helper of release 0.1": {`read request && echo '{"Size":6,"Data":"YWI="}'`, "ababab", 3},
+	} {
+		os.Remove(starts)
+		reader := NewReader(fakeHelper(t, "printf x >>"+starts+"\n"+test.script), newNames(t))
+		reader.idleTimeout = time.Minute
+		reader.timeout = time.Minute
+		var got []byte
+		for range 3 {
+			chunk, err := reader.Read(t.Context(), &pb.OutputRequest{Uid: uint32(cmp.Or(os.Geteuid(), 1000)), User: "alice", Limit: 2})
+			if err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			got = append(got, chunk.Data...)
+		}
+		marks, _ := os.ReadFile(starts)
+		if string(got) != test.want || len(marks) != test.wantStarts {
+			t.Errorf("%s: read %q with %d helpers, want %q with %d", name, got, len(marks), test.want, test.wantStarts)
+		}
+	}
+}
+
+func TestReader_AnIdleHelperServesOnlyItsIdentityAndExits(t *testing.T) {
+	reader := NewReader("", newNames(t))
+	h, err := startHelper([]string{fakeHelper(t, "read request"), "alice"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	reader.idleTimeout = time.Minute
+	reader.keep(h)
+	if reader.takeIdle([]string{h.args[0], "bob"}) != nil || reader.takeIdle(h.args) != h || reader.takeIdle(h.args) != nil {
+		t.Error("the helper was not taken exactly once, by its own identity")
+	}
+	reader.idleTimeout = time.Millisecond
+	reader.keep(h)
+	select {
+	case <-h.exited:
+	case <-time.After(time.Minute):
+		t.Error("the idle helper is still running")
+	}
+}
+
 func fakeHelper(t *testing.T, script string) string {
 	path := filepath.Join(t.TempDir(), "helper")
 	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script), 0o700); err != nil {

@@ -1,7 +1,8 @@
 // Package fileread reads or searches a part of a file. It runs in a helper process with the identity of a user, so
 // that root never resolves the user's path and a stalled file server blocks only the helper.
 //
-// The helper reads one JSON Request from its standard input and writes one JSON Response.
+// The helper reads each JSON Request from its standard input, and answers it with a JSON Response on one line. During an
+// upgrade the helper and noded may be of different releases; that of release 0.1 exits after one Response.
 package fileread
 
 import (
@@ -32,6 +33,8 @@ type Request struct {
 	Search []byte
 	// Stat, if set, asks for the status, the size and the last Limit bytes of each of these files instead.
 	Stat [][]byte
+	// WantsRawData asks for the bytes of Response.Data to follow the line of the Response.
+	WantsRawData bool `json:",omitzero"`
 }
 
 // Status is the outcome of a Request.
@@ -51,6 +54,8 @@ type Response struct {
 	Offset int64 // of Data, or at which a search continues
 	Size   int64 // of the file
 	Data   []byte
+	// RawBytes is the number of bytes that follow the line, and take the place of Data.
+	RawBytes int `json:",omitzero"`
 	// ModifiedMS is when the file was last modified, in Unix milliseconds.
 	ModifiedMS int64
 
@@ -61,26 +66,52 @@ type Response struct {
 // ErrNotRegular means that a path names something other than a regular file.
 var ErrNotRegular = errors.New("not a regular file")
 
-// Serve answers one request.
+// Serve answers requests until in ends.
 func Serve(in io.Reader, out io.Writer) error {
-	var request Request
-	if err := json.NewDecoder(in).Decode(&request); err != nil {
-		return err
+	requests := json.NewDecoder(in)
+	var buffer []byte
+	for {
+		var request Request
+		if err := requests.Decode(&request); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		response, err := answer(request, buffer)
+		if err != nil {
+			return err
+		}
+		buffer = response.Data
+		if err := writeResponse(out, response, request.WantsRawData); err != nil {
+			return err
+		}
 	}
-	var response Response
-	var err error
+}
+
+// answer carries out a request. The Data of the response may be stored in buffer.
+func answer(request Request, buffer []byte) (response Response, err error) {
 	if len(request.Stat) == 0 {
-		response, err = withStatus(read(request))
+		return withStatus(read(request, buffer))
 	}
 	for _, path := range request.Stat {
-		file, statErr := withStatus(read(Request{Path: path, Offset: -1, Limit: min(request.Limit, MaxBytes/int64(len(request.Stat)))}))
+		file, statErr := withStatus(read(Request{Path: path, Offset: -1, Limit: min(request.Limit, MaxBytes/int64(len(request.Stat)))}, nil))
 		err = errors.Join(err, statErr)
 		response.Files = append(response.Files, file)
 	}
-	if err != nil {
+	return response, err
+}
+
+func writeResponse(out io.Writer, response Response, isRaw bool) error {
+	var raw []byte
+	if isRaw {
+		raw, response.Data = response.Data, nil
+		response.RawBytes = len(raw)
+	}
+	if err := json.NewEncoder(out).Encode(response); err != nil || len(raw) == 0 {
 		return err
 	}
-	return json.NewEncoder(out).Encode(response)
+	_, err := out.Write(raw)
+	return err
 }
 
 // withStatus turns the errors that describe the file into a status.
@@ -114,7 +145,7 @@ func Open(path string) (*os.File, fs.FileInfo, error) {
 	return f, info, nil
 }
 
-func read(request Request) (Response, error) {
+func read(request Request, buffer []byte) (Response, error) {
 	f, info, err := Open(string(request.Path))
 	if err != nil {
 		return Response{}, err
@@ -129,8 +160,15 @@ func read(request Request) (Response, error) {
 	if offset < 0 || offset > size {
 		offset = max(size-limit, 0)
 	}
-	data, err := io.ReadAll(io.NewSectionReader(f, offset, min(limit, size-offset)))
-	return Response{Offset: offset, Size: size, Data: data, ModifiedMS: info.ModTime().UnixMilli()}, err
+	length := int(min(limit, size-offset))
+	if buffer == nil || cap(buffer) < length {
+		buffer = make([]byte, length)
+	}
+	n, err := f.ReadAt(buffer[:length], offset)
+	if err == io.EOF { // the file has shrunk
+		err = nil
+	}
+	return Response{Offset: offset, Size: size, Data: buffer[:n], ModifiedMS: info.ModTime().UnixMilli()}, err
 }
 
 func checkRegular(info fs.FileInfo, err error) error {

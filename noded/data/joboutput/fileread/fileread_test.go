@@ -50,3 +50,25 @@ func TestServe(t *testing.T) {
 		})
 	}
 }
+
+func TestServe_AnswersSeveralRequestsWithRawData(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, []byte("01\n\xff456"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var in, out bytes.Buffer
+	for _, offset := range []int64{0, 4} {
+		json.NewEncoder(&in).Encode(Request{Path: []byte(path), Offset: offset, Limit: 4, WantsRawData: true})
+	}
+	if err := Serve(&in, &out); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"01\n\xff", "456"} {
+		line, _ := out.ReadBytes('\n')
+		var response Response
+		err := json.Unmarshal(line, &response)
+		if got := string(out.Next(response.RawBytes)); err != nil || got != want || response.Data != nil {
+			t.Errorf("got %q after %s, and error %v; want %q", got, line, err, want)
+		}
+	}
+}
