@@ -46,6 +46,9 @@ var (
 	MethodJobTelemetry = View[JobTelemetryQuery, v1.JobTelemetry]{Name: "view.job.telemetry", Read: api.ReadLive}
 	// MethodJobOutput returns a part of a job's output.
 	MethodJobOutput = View[JobOutputQuery, v1.JobOutput]{Name: "view.job.output", Read: api.ReadLive, OwnerOnly: true}
+	// MethodJobOutputParts returns consecutive parts of a job's output, one in each chunk; since version 2. The chunks are
+	// those of AppendOutputPart. Call it through an OutputReader.
+	MethodJobOutputParts = View[JobOutputQuery, v1.JobOutput]{Name: "view.job.output.parts", Read: api.ReadLive, OwnerOnly: true}
 	// MethodJobOutputFiles lists a job's output files.
 	MethodJobOutputFiles = View[JobOutputFilesQuery, v1.JobOutputFileList]{Name: "view.job.output.files", Read: api.ReadLive, OwnerOnly: true}
 	// MethodJobOutputSearch searches one of a job's output files.

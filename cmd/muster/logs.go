@@ -75,6 +75,7 @@ func showLogs(c *cli.Context, jobID string) error {
 		client.KeepWaiting()
 	}
 	reader := &logReader{c: c, client: client, job: viewrpc.JobQuery{ID: jobID}, positions: map[string]*logPosition{}, reported: map[string]bool{}}
+	reader.parts.Do = client.Do
 	if c.Bool("list") {
 		return reader.printList()
 	}
@@ -90,6 +91,7 @@ type logReader struct {
 	c      *cli.Context
 	client *api.Client
 	job    viewrpc.JobQuery
+	parts  viewrpc.OutputReader
 
 	positions map[string]*logPosition // by path, because names change with each attempt
 	reported  map[string]bool         // the warnings so far
@@ -98,6 +100,7 @@ type logReader struct {
 
 	current   *logPosition // of the file that was printed last, or nil
 	isMidLine bool
+	filtered  []byte // reused for each part
 }
 
 // logPosition says how far a file has been printed.
@@ -269,14 +272,13 @@ func (r *logReader) printFile(list *v1.JobOutputFileList, file v1.JobOutputFile)
 	}
 	position.attempt = list.Attempt
 	position.query.File = file.Name
-	for end := int64(-1); ; {
-		part, err := cmdline.ReadView(r.client, viewrpc.MethodJobOutput, &position.query)
+	err := r.parts.Read(&position.query, func(part *v1.JobOutput) error {
 		switch {
-		case err != nil, part.Path != file.Path: // a new attempt has taken over the name
-			return err
+		case part.Path != file.Path: // a new attempt has taken over the name
+			return errFileGone
 		case !part.Exists:
 			r.reportMissing(list, file)
-			return nil
+			return errFileGone
 		case part.Truncated:
 			fmt.Fprintf(r.c.App.ErrWriter, "muster: %s was truncated or replaced; showing it from the beginning\n", printable(file.Path))
 			position.filter.Discard()
@@ -284,18 +286,19 @@ func (r *logReader) printFile(list *v1.JobOutputFileList, file v1.JobOutputFile)
 		if err := r.printPart(position, file, part, list.Total > 1); err != nil {
 			return outputError{err}
 		}
-		position.query.Continue(part)
-		position.query.Limit = viewrpc.MaxJobOutputBytes
-		if end < 0 {
-			end = int64(part.Size) // a file that grows quickly must not keep the command forever
-		}
-		if part.NextOffset >= end || part.NextOffset == part.Offset {
-			position.modified = file.ModifyTime
-			break
-		}
+		return nil
+	})
+	if errors.Is(err, errFileGone) {
+		return nil
 	}
-	return nil
+	if err == nil {
+		position.modified = file.ModifyTime
+	}
+	return err
 }
+
+// errFileGone ends the read of a file that is no longer where the list of files has it.
+var errFileGone = errors.New("the file is gone")
 
 // reportMissing reports a file that does not exist, unless the job may yet create it.
 func (r *logReader) reportMissing(list *v1.JobOutputFileList, file v1.JobOutputFile) {
@@ -358,7 +361,8 @@ func (r *logReader) printPart(position *logPosition, file v1.JobOutputFile, part
 	r.isMidLine = part.Data[len(part.Data)-1] != '\n'
 	data := part.Data
 	if !r.c.Bool("raw") {
-		data = position.filter.Append(nil, data)
+		r.filtered = position.filter.Append(r.filtered[:0], data)
+		data = r.filtered
 	}
 	_, err := out.Write(data)
 	return err

@@ -100,11 +100,7 @@ const viewChunkBytes = 256 << 10
 // View binds a view to its handler. The query is untrusted, because clients can send the RPC without
 // passing through the REST API's validation.
 func View[Query, Reply any](view viewrpc.View[Query, Reply], handle func(context.Context, Core, *Request, *Query) (*Reply, error)) Method {
-	return newMethod(view, func(ctx context.Context, core Core, r *Request) error {
-		query := new(Query)
-		if err := r.decodeQuery(query); err != nil {
-			return err
-		}
+	return ViewStream(view, func(ctx context.Context, core Core, r *Request, query *Query) error {
 		reply, err := handle(ctx, core, r, query)
 		if err != nil {
 			return err
@@ -122,6 +118,17 @@ func View[Query, Reply any](view viewrpc.View[Query, Reply], handle func(context
 			}
 		}
 		return nil
+	})
+}
+
+// ViewStream is like View for a handler that sends the chunks of its reply itself.
+func ViewStream[Query, Reply any](view viewrpc.View[Query, Reply], handle func(context.Context, Core, *Request, *Query) error) Method {
+	return newMethod(view, func(ctx context.Context, core Core, r *Request) error {
+		query := new(Query)
+		if err := r.decodeQuery(query); err != nil {
+			return err
+		}
+		return handle(ctx, core, r, query)
 	})
 }
 

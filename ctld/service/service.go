@@ -320,7 +320,7 @@ type Request struct {
 	StrongerHost string
 	// IsPartlyDenied is set once an api.PartialReply with a denial has been sent.
 	IsPartlyDenied bool
-	// Send streams one chunk of the response. It blocks while the client is not reading.
+	// Send streams one chunk of the response. It blocks while the client is not reading, and does not retain chunk.
 	Send func(chunk []byte) error
 	// Memory is charged for the request, its decoded form and the chunks of the response. A handler must
 	// charge for anything else that is large and that it holds while it waits or sends.

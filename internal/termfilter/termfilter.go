@@ -5,6 +5,8 @@ package termfilter
 
 import (
 	"bytes"
+	"encoding/binary"
+	"math/bits"
 	"strconv"
 	"strings"
 	"unicode"
@@ -35,6 +37,11 @@ func (f *Filter) Append(dst, data []byte) []byte {
 		data = append(f.pending, data...)
 	}
 	for len(data) > 0 && utf8.FullRune(data) {
+		if n := printableLength(data); n > 0 {
+			dst = append(dst, data[:n]...)
+			data = data[n:]
+			continue
+		}
 		r, n := utf8.DecodeRune(data)
 		switch {
 		case r == escape:
@@ -55,6 +62,23 @@ func (f *Filter) Append(dst, data []byte) []byte {
 	}
 	f.pending = bytes.Clone(data)
 	return dst
+}
+
+// printableLength returns the number of printable ASCII characters at the start of data. They are most of a log, so it
+// tests eight at a time.
+func printableLength(data []byte) (n int) {
+	const eachByte, highBits = 0x0101010101010101, 0x8080808080808080
+	for ; n+8 <= len(data); n += 8 {
+		word := binary.LittleEndian.Uint64(data[n:])
+		ascii := word &^ highBits
+		if others := (word | ^(ascii + (0x80-' ')*eachByte) | (ascii + eachByte)) & highBits; others != 0 {
+			return n + bits.TrailingZeros64(others)/8
+		}
+	}
+	for n < len(data) && data[n] >= ' ' && data[n] <= '~' {
+		n++
+	}
+	return n
 }
 
 // Finish ends or interrupts the stream. It appends what restores the terminal's colors and moves the cursor to

@@ -37,6 +37,7 @@ func jobMethods() []service.Method {
 		service.View(viewrpc.MethodJobPipeline, describePipeline),
 		service.View(viewrpc.MethodJobTelemetry, newTelemetryReader().read),
 		service.View(viewrpc.MethodJobOutput, readJobOutput),
+		service.ViewStream(viewrpc.MethodJobOutputParts, streamJobOutput),
 		service.View(viewrpc.MethodJobOutputFiles, listJobOutput),
 		service.View(viewrpc.MethodJobOutputSearch, searchJobOutput),
 		service.View(viewrpc.MethodTaskOutput, listTaskOutput),

@@ -22,15 +22,51 @@ import (
 // checkedBytes is the number of bytes before an offset that JobOutput.Check covers.
 const checkedBytes = 256
 
+// maxStreamedParts bounds a response of MethodJobOutputParts, so that a long read is authorized again now and then.
+const maxStreamedParts = 64
+
 func readJobOutput(ctx context.Context, core service.Core, r *service.Request, q *viewrpc.JobOutputQuery) (*v1.JobOutput, error) {
-	if q.Limit < utf8.UTFMax || q.Limit > viewrpc.MaxJobOutputBytes {
-		return nil, api.Errorf(api.ErrInvalid, "the limit must be from %d to %d bytes", utf8.UTFMax, viewrpc.MaxJobOutputBytes)
-	}
-	outputs, file, err := findOutputFile(ctx, core, r, &q.JobOutputFileQuery)
+	outputs, file, err := findQueriedFile(ctx, core, r, q)
 	if err != nil {
 		return nil, err
 	}
-	output := &v1.JobOutput{Path: file.path, Complete: outputs.latest().IsTerminal(), Check: q.Check}
+	return outputs.readPart(ctx, file, q)
+}
+
+// streamJobOutput asks the node for a part only when the previous one has been sent, so a slow reader makes no daemon buffer more.
+func streamJobOutput(ctx context.Context, core service.Core, r *service.Request, q *viewrpc.JobOutputQuery) error {
+	outputs, file, err := findQueriedFile(ctx, core, r, q)
+	if err != nil {
+		return err
+	}
+	var progress viewrpc.OutputProgress
+	var chunk []byte
+	for i := 0; i < maxStreamedParts && !progress.IsDone; i++ {
+		part, err := outputs.readPart(ctx, file, q)
+		if err != nil {
+			return err
+		}
+		progress.Advance(q, part)
+		if chunk, err = viewrpc.AppendOutputPart(chunk[:0], part); err != nil {
+			return err
+		}
+		if err := r.Send(chunk); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func findQueriedFile(ctx context.Context, core service.Core, r *service.Request, q *viewrpc.JobOutputQuery) (*jobOutputs, outputFile, error) {
+	if q.Limit < utf8.UTFMax || q.Limit > viewrpc.MaxJobOutputBytes {
+		return nil, outputFile{}, api.Errorf(api.ErrInvalid, "the limit must be from %d to %d bytes", utf8.UTFMax, viewrpc.MaxJobOutputBytes)
+	}
+	return findOutputFile(ctx, core, r, &q.JobOutputFileQuery)
+}
+
+// readPart reads the part of a file that q selects.
+func (o *jobOutputs) readPart(ctx context.Context, file outputFile, q *viewrpc.JobOutputQuery) (*v1.JobOutput, error) {
+	output := &v1.JobOutput{Path: file.path, Complete: o.latest().IsTerminal(), Check: q.Check}
 	output.Offset = max(q.Offset, 0) // a file that is missing for a moment must not be repeated
 	output.NextOffset = output.Offset
 	if file.node == "" {
@@ -41,7 +77,7 @@ func readJobOutput(ctx context.Context, core service.Core, r *service.Request, q
 		if offset > 0 {
 			request.Offset = max(offset-checkedBytes, 0)
 		}
-		return outputs.send(ctx, file, request)
+		return o.send(ctx, file, request)
 	}
 	start := q.Offset
 	chunk, err := read(start)

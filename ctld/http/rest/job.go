@@ -2,6 +2,7 @@ package rest
 
 import (
 	"context"
+	"io"
 	"math/rand/v2"
 	"mime"
 	"net/http"
@@ -16,6 +17,7 @@ import (
 	"muster/api/convert"
 	v1 "muster/api/v1"
 	"muster/api/viewrpc"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/http/httprpc"
 )
 
@@ -78,43 +80,57 @@ const DownloadType = "application/octet-stream"
 // maxDownloadRetries bounds the consecutive reads of a download that may find the node busy.
 const maxDownloadRetries = 10
 
+// firstDownloadBytes is the size of the part that a download reads before it responds.
+const firstDownloadBytes = 64 << 10
+
 // downloadOutput streams a file. After a failure, the response is shorter than its Content-Length.
 func downloadOutput(ctx context.Context, in *viewrpc.JobOutputFileQuery) (*huma.StreamResponse, error) {
 	client := httprpc.FromContext(ctx)
-	query := viewrpc.JobOutputQuery{JobOutputFileQuery: *in, Limit: viewrpc.MaxJobOutputBytes, Raw: true}
-	part, err := httprpc.View(ctx, client, viewrpc.MethodJobOutput, &query)
+	query := viewrpc.JobOutputQuery{JobOutputFileQuery: *in, Limit: firstDownloadBytes, Raw: true}
+	first, err := httprpc.View(ctx, client, viewrpc.MethodJobOutput, &query)
 	if err != nil {
 		return nil, err
 	}
-	if !part.Exists {
-		return nil, api.Errorf(api.ErrNotFound, "%s does not exist", part.Path)
+	if !first.Exists {
+		return nil, api.Errorf(api.ErrNotFound, "%s does not exist", first.Path)
 	}
 	return &huma.StreamResponse{Body: func(hc huma.Context) {
 		_, w := humago.Unwrap(hc)
-		size := int64(part.Size)
+		size := int64(first.Size)
 		w.Header().Set("Content-Type", DownloadType)
 		w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
-		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": path.Base(part.Path)}))
+		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": path.Base(first.Path)}))
 		control := http.NewResponseController(w)
 		control.SetReadDeadline(time.Time{})
-		for err == nil && len(part.Data) > 0 && !part.Truncated {
-			control.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
-			if _, err := w.Write(part.Data[:min(int64(len(part.Data)), size-part.Offset)]); err != nil || part.NextOffset >= size {
-				return
+		write := func(part *v1.JobOutput) error {
+			if part.Truncated || part.Offset >= size {
+				return io.EOF
 			}
-			client.Memory.ReleaseResponse()
-			query.Continue(part)
-			part, err = readPatiently(hc.Context(), client, &query)
+			defer flowcontrol.Yield(hc.Context())() // a slow client must not hold a CPU slot
+			control.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
+			_, err := w.Write(part.Data[:min(int64(len(part.Data)), size-part.Offset)])
+			return err
+		}
+		if write(first) == nil && first.NextOffset < size {
+			query.Continue(first)
+			readPatiently(hc.Context(), client, &query, write)
 		}
 	}}, nil
 }
 
-// readPatiently repeats a read while the node is busy.
-func readPatiently(ctx context.Context, client *httprpc.Client, query *viewrpc.JobOutputQuery) (*v1.JobOutput, error) {
-	for try := 0; ; try++ {
-		part, err := httprpc.View(ctx, client, viewrpc.MethodJobOutput, query)
-		if convert.HTTPStatus(err) != http.StatusTooManyRequests || try == maxDownloadRetries || pause(ctx, outputPollDelay+rand.N(outputPollDelay)) != nil {
-			return part, err
+// readPatiently passes the rest of a file to visit, and waits while the node is busy. It ends early after any other failure.
+func readPatiently(ctx context.Context, client *httprpc.Client, query *viewrpc.JobOutputQuery, visit func(*v1.JobOutput) error) {
+	reader := viewrpc.OutputReader{Do: func(call *api.Call, onChunk func([]byte) error) (*api.End, error) {
+		return client.Do(ctx, call, onChunk)
+	}}
+	for tries := 0; tries <= maxDownloadRetries; tries++ {
+		start := query.Offset
+		err := reader.Read(query, visit)
+		if convert.HTTPStatus(err) != http.StatusTooManyRequests || pause(ctx, outputPollDelay+rand.N(outputPollDelay)) != nil {
+			return
+		}
+		if query.Offset > start {
+			tries = 0
 		}
 	}
 }
