@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"muster/api"
+	"muster/internal/bitset"
 )
 
 // NodeGroup is one row of sinfo output: the nodes of a partition that agree in all displayed
@@ -29,82 +30,108 @@ type Grouping struct {
 // Groups combines the nodes for which keep returns true into rows. parts lists the partitions to
 // show, in order. A partition without such nodes gets an empty row, unless ByNode is set.
 func (g *Grouping) Groups(parts []*api.PartitionRecord, nodes []api.NodeRecord, keep func(*api.NodeRecord) bool) []*NodeGroup {
-	byName := make(map[string]*api.NodeRecord, len(nodes))
+	byName := make(map[string]*groupedNode, len(nodes))
+	kept := make([]groupedNode, 0, len(nodes))
+	nodeClasses := g.newClassifier(matchNode)
 	for i := range nodes {
-		byName[nodes[i].Name] = &nodes[i]
+		if n := &nodes[i]; keep(n) {
+			kept = append(kept, groupedNode{record: n, class: nodeClasses.classOf(&NodeGroup{Nodes: []*api.NodeRecord{n}})})
+			byName[n.Name] = &kept[len(kept)-1]
+		}
 	}
-	var all []*NodeGroup
+	rows := groupList{byNode: g.ByNode, byClass: map[[2]int]*NodeGroup{}}
 	if g.NoPartition {
-		for i := range nodes {
-			if keep(&nodes[i]) {
-				part, at := firstPartition(parts, nodes[i].Name)
-				all = g.add(all, part, at, &nodes[i])
+		for i, p := range slices.Backward(parts) {
+			for _, name := range p.NodeNames {
+				if n := byName[name]; n != nil {
+					n.firstPart, n.firstPartIndex = p, i
+				}
 			}
 		}
-		return all
+		for i := range kept {
+			rows.add(kept[i].firstPart, kept[i].firstPartIndex, 0, &kept[i])
+		}
+		return rows.all
 	}
 	// An empty partition is shown only if the format includes the partition name.
 	showsPartition := slices.ContainsFunc(g.Fields, func(f *Field[NodeGroup]) bool { return f.Letter == 'P' || f.Letter == 'R' })
+	partClasses := g.newClassifier(matchPart)
 	for i, p := range parts {
-		before := len(all)
-		matched := false
+		class := partClasses.classOf(&NodeGroup{Part: p})
+		isEmpty := true
 		for _, name := range p.NodeNames {
-			if n := byName[name]; n != nil && keep(n) {
-				all = g.add(all, p, i, n)
-				matched = true
+			if n := byName[name]; n != nil {
+				rows.add(p, i, class, n)
+				isEmpty = false
 			}
 		}
-		isEmpty := len(all) == before && !matched
 		if isEmpty && !g.ByNode && showsPartition {
-			all = append(all, &NodeGroup{Part: p, PartIndex: i})
+			rows.all = append(rows.all, &NodeGroup{Part: p, PartIndex: i})
 		}
 	}
-	return all
+	return rows.all
 }
 
-// firstPartition returns the first partition that contains node, and its index, or nil if there is
-// none.
-func firstPartition(parts []*api.PartitionRecord, node string) (*api.PartitionRecord, int) {
-	at := slices.IndexFunc(parts, func(p *api.PartitionRecord) bool { return slices.Contains(p.NodeNames, node) })
-	if at < 0 {
-		return nil, 0
+// classifier numbers the distinct values of the fields that have one matchRule.
+type classifier struct {
+	fields  []*Field[NodeGroup]
+	classes map[string]int
+	key     []byte
+	context Context
+}
+
+func (g *Grouping) newClassifier(rule matchRule) *classifier {
+	c := &classifier{classes: map[string]int{}}
+	for _, f := range g.Fields {
+		if !g.ByNode && matchRuleFor(f.Name, g.Exact) == rule {
+			c.fields = append(c.fields, f)
+		}
 	}
-	return parts[at], at
+	return c
+}
+
+func (c *classifier) classOf(row *NodeGroup) int {
+	c.key = c.key[:0]
+	for _, f := range c.fields {
+		c.key = append(f.Text(c.key, &c.context, row), 0)
+	}
+	class, ok := c.classes[string(c.key)]
+	if !ok {
+		class = len(c.classes)
+		c.classes[string(c.key)] = class
+	}
+	return class
+}
+
+// groupedNode is a selected node.
+type groupedNode struct {
+	record         *api.NodeRecord
+	class          int
+	partClasses    bitset.Set // of the rows that have it
+	firstPart      *api.PartitionRecord
+	firstPartIndex int
+}
+
+// groupList collects rows.
+type groupList struct {
+	byNode  bool
+	all     []*NodeGroup
+	byClass map[[2]int]*NodeGroup // by the classes of the partition and the nodes
 }
 
 // add adds n to the row that it matches, or to a new row.
-func (g *Grouping) add(all []*NodeGroup, p *api.PartitionRecord, index int, n *api.NodeRecord) []*NodeGroup {
-	if !g.ByNode {
-		for _, row := range all {
-			if g.matches(row, p, n) {
-				if !slices.Contains(row.Nodes, n) {
-					row.Nodes = append(row.Nodes, n)
-				}
-				return all
-			}
-		}
+func (l *groupList) add(p *api.PartitionRecord, index, partClass int, n *groupedNode) {
+	key := [2]int{partClass, n.class}
+	row := l.byClass[key]
+	if row == nil || l.byNode {
+		row = &NodeGroup{Part: p, PartIndex: index}
+		l.all = append(l.all, row)
+		l.byClass[key] = row
 	}
-	return append(all, &NodeGroup{Part: p, PartIndex: index, Nodes: []*api.NodeRecord{n}})
-}
-
-// matches reports whether node n in partition p can join an existing row.
-func (g *Grouping) matches(row *NodeGroup, p *api.PartitionRecord, n *api.NodeRecord) bool {
-	candidate := &NodeGroup{Part: p, Nodes: []*api.NodeRecord{n}}
-	first := &NodeGroup{Part: row.Part, Nodes: row.Nodes[:min(1, len(row.Nodes))]}
-	for _, f := range g.Fields {
-		rule := matchRuleFor(f.Name, g.Exact)
-		samePartition := g.NoPartition || row.Part == p
-		if rule == matchNothing || rule == matchPart && samePartition {
-			continue
-		}
-		if rule == matchNode && len(first.Nodes) == 0 {
-			continue
-		}
-		if string(f.Text(nil, new(Context), first)) != string(f.Text(nil, new(Context), candidate)) {
-			return false
-		}
+	if l.byNode || !n.partClasses.Has(partClass) {
+		n.partClasses.Add(partClass)
+		row.Nodes = append(row.Nodes, n.record)
 	}
-	return true
 }
 
 // matchRule specifies what the nodes of a row must have in common when a field is displayed.
@@ -156,6 +183,7 @@ func SortGroups(rows []*NodeGroup, order string, byNode bool) (bad byte, ok bool
 	type key struct {
 		letter               byte
 		reverse, configOrder bool
+		field                *Field[NodeGroup]
 	}
 	var keys []key
 	k := key{}
@@ -172,6 +200,7 @@ func SortGroups(rows []*NodeGroup, order string, byNode bool) (bad byte, ok bool
 				return c, false
 			}
 			k.letter = c
+			k.field = fieldByLetter(NodeFields(), c)
 			keys = append(keys, k)
 			k = key{}
 		}
@@ -179,7 +208,7 @@ func SortGroups(rows []*NodeGroup, order string, byNode bool) (bad byte, ok bool
 	x := new(Context)
 	slices.SortStableFunc(rows, func(a, b *NodeGroup) int {
 		for _, k := range keys {
-			d := compareGroups(x, k.letter, k.configOrder, a, b)
+			d := compareGroups(x, k.letter, k.field, k.configOrder, a, b)
 			if k.reverse {
 				d = -d
 			}
@@ -192,8 +221,8 @@ func SortGroups(rows []*NodeGroup, order string, byNode bool) (bad byte, ok bool
 	return 0, true
 }
 
-// compareGroups compares two rows by the field with the given letter.
-func compareGroups(x *Context, letter byte, asConfigured bool, a, b *NodeGroup) int {
+// compareGroups compares two rows by the field with the given letter, which is f unless that is nil.
+func compareGroups(x *Context, letter byte, f *Field[NodeGroup], asConfigured bool, a, b *NodeGroup) int {
 	switch letter {
 	case 't', 'T':
 		return cmp.Compare(stateSortKey(a), stateSortKey(b))
@@ -208,7 +237,6 @@ func compareGroups(x *Context, letter byte, asConfigured bool, a, b *NodeGroup) 
 	case 'c', 'd', 'm', 'w', 'X', 'Y', 'Z':
 		return cmp.Compare(minSize(a, letter), minSize(b, letter))
 	}
-	f := fieldByLetter(NodeFields(), letter)
 	if f == nil {
 		return 0
 	}

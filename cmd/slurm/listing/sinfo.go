@@ -282,15 +282,15 @@ func (o *sinfoOptions) list(in *cli.Invocation) int {
 	}
 	x := in.FormatContext(list.Now, list.Cluster, o.keepUnits)
 	o.fitColumnWidths(in, t, x, lines)
-	var buf []byte
 	if !o.noHeader {
 		o.clusters.PrintHeader(in, list.Cluster)
-		buf = t.AppendHeader(buf)
+		in.Stdout.Write(t.AppendHeader(nil))
 	}
+	var buf []byte
 	for _, g := range lines {
-		buf = t.AppendRow(buf, x, g)
+		buf = t.AppendRow(buf[:0], x, g)
+		in.Stdout.Write(buf)
 	}
-	in.Stdout.Write(buf)
 	return 0
 }
 
