@@ -6,6 +6,7 @@ import (
 
 	"muster/api"
 	"muster/internal/bitset"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
 	"muster/slurm"
@@ -33,6 +34,17 @@ func WriteJobs(w *Writer, parts int, part func(int) (*api.JobList, error)) error
 	})
 	WriteJobsTrailer(w, now)
 	return err
+}
+
+// WriteJobChunks is like WriteJobs for the chunks of a response without steps. It sets each chunk to nil once it is decoded.
+func WriteJobChunks(w *Writer, chunks [][]byte) error {
+	return WriteJobs(w, len(chunks), func(i int) (*api.JobList, error) {
+		list := new(api.JobList)
+		list.Grow(1, api.JobRequest)
+		err := wire.Decode(chunks[i], list)
+		chunks[i] = nil
+		return list, err
+	})
 }
 
 // WriteJobElements adds jobs to the open list "jobs" of a document that is written chunk by chunk.
@@ -97,7 +109,8 @@ func formatIndices(set *bitset.Set) string {
 
 // WriteJobList is like WriteJobs for a response that is already decoded.
 func WriteJobList(w *Writer, list *api.JobList) {
-	WriteJobs(w, 1, func(int) (*api.JobList, error) { return list, nil })
+	w.List("jobs", func() { WriteJobElements(w, list) })
+	WriteJobsTrailer(w, list.Now)
 }
 
 // noThreadSpec is the thread_spec that Slurm shows for a job without specialized cores or threads.

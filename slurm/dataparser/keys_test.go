@@ -14,6 +14,7 @@ import (
 	"muster/api"
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
 	"muster/slurm/format"
@@ -28,7 +29,9 @@ func TestKeysMatchSlurm(t *testing.T) {
 	for name, fill := range map[string]func(*Writer){
 		"jobs":       func(w *Writer) { WriteJobList(w, jobs) },
 		"accounting": func(w *Writer) { writeAccounting(w, jobs) },
-		"steps":      func(w *Writer) { WriteSteps(w, jobs, func(*job.Step) bool { return true }) },
+		"steps": func(w *Writer) {
+			WriteSteps(w, func(onChunk func([]byte) error) error { return onChunk(wire.Encode(nil, jobs)) }, func(*job.Step) bool { return true })
+		},
 		"nodes":      func(w *Writer) { WriteNodes(w, &api.NodeList{Nodes: []api.NodeRecord{node}}) },
 		"partitions": func(w *Writer) { WritePartitions(w, 1000, &api.PartitionList{Partitions: []api.PartitionRecord{part}}) },
 		"reservations": func(w *Writer) {

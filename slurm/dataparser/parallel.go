@@ -2,16 +2,19 @@ package dataparser
 
 import "runtime"
 
+// maxWorkers bounds the parts that are in memory at once. More workers would only wait for the output.
+const maxWorkers = 8
+
 // partResult is one formatted part of a list, or the error that prevented it.
 type partResult struct {
 	writer *Writer
 	err    error
 }
 
-// writeParallel fills the current list by calling write for each part, up to GOMAXPROCS at a time.
+// writeParallel fills the current list by calling write for each part, up to maxWorkers at a time.
 // The parts are output in order. Nothing is output after the first error, which is returned.
 func (w *Writer) writeParallel(parts int, write func(w *Writer, i int) error) error {
-	workers := runtime.GOMAXPROCS(0)
+	workers := min(runtime.GOMAXPROCS(0), maxWorkers)
 	idle := make(chan *Writer, workers+1) // reused, since allocating a buffer costs more than filling it
 	for range workers + 1 {
 		idle <- &Writer{Version: w.Version, yaml: w.yaml, compact: w.compact, depth: w.depth}

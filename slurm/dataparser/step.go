@@ -9,20 +9,26 @@ import (
 	"muster/slurm/format"
 )
 
-// WriteSteps writes the running steps for which wanted returns true, in the format of scontrol
-// show step --json.
-func WriteSteps(w *Writer, list *api.JobList, wanted func(*job.Step) bool) {
+// WriteSteps writes steps in the format of scontrol show step --json. read yields their jobs, as it does for api.DecodeJobs.
+// Of their running steps, those are written for which wanted returns true.
+func WriteSteps(w *Writer, read func(onChunk func([]byte) error) error, wanted func(*job.Step) bool) (err error) {
+	var now job.Time
 	w.List("steps", func() {
-		for i := range list.Jobs {
-			r := &list.Jobs[i]
-			for _, s := range format.CurrentSteps(r) {
-				if wanted(&s) {
-					w.Map("", func() { writeStep(w, list, r, &s) })
+		err = api.DecodeJobs(read, func(list *api.JobList) error {
+			now = list.Now
+			for i := range list.Jobs {
+				r := &list.Jobs[i]
+				for _, s := range format.CurrentSteps(r) {
+					if wanted(&s) {
+						w.Map("", func() { writeStep(w, list, r, &s) })
+					}
 				}
 			}
-		}
+			return nil
+		})
 	})
-	w.SetNumber("last_update", list.Now.Unix())
+	w.SetNumber("last_update", now.Unix())
+	return err
 }
 
 // noTask is the task ID that Slurm shows for a job that is not in an array.

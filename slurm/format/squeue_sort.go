@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"math"
 	"slices"
 	"strings"
@@ -81,9 +82,7 @@ func (o *Order) AppendKey(dst []byte, x *Context, r *api.JobRecord) []byte {
 		start := len(dst)
 		dst = k.append(dst, x, r)
 		if k.reverse {
-			for i := start; i < len(dst); i++ {
-				dst[i] = ^dst[i]
-			}
+			reverseKey(dst[start:])
 		}
 	}
 	if r.Place == 0 {
@@ -95,6 +94,13 @@ func (o *Order) AppendKey(dst []byte, x *Context, r *api.JobRecord) []byte {
 		return appendNumbers(dst, noStart, ^uint64(baseID(r)), ^uint64(r.Het.Offset))
 	}
 	return appendNumbers(dst, noStart-1-startSecond(r))
+}
+
+// reverseKey makes a key sort in descending order.
+func reverseKey(key []byte) {
+	for i := range key {
+		key[i] = ^key[i]
+	}
 }
 
 // Sort sorts jobs in place, and keeps the order of equal ones.
@@ -211,9 +217,6 @@ func idKey(dst []byte, _ *Context, r *api.JobRecord) []byte {
 	return appendNumbers(dst, uint64(baseID(r)), uint64(r.Het.Offset), uint64(taskSortKey(r)))
 }
 
-// compareID compares the results of idKey.
-func compareID(a, b *api.JobRecord) int { return bytes.Compare(idKey(nil, nil, a), idKey(nil, nil, b)) }
-
 // baseID returns the ID of the array or heterogeneous job that r belongs to, or else its own.
 func baseID(r *api.JobRecord) job.ID {
 	switch {
@@ -233,25 +236,43 @@ func taskSortKey(r *api.JobRecord) uint32 {
 	return r.Array.Task
 }
 
-// SplitArrays expands the pending tasks of each array into one record per task (squeue --array).
-func SplitArrays(jobs []*api.JobRecord) []*api.JobRecord {
-	out := make([]*api.JobRecord, 0, len(jobs))
-	for _, r := range jobs {
+// TaskRecord returns the record of one of the pending tasks that r stands for. Only the next to start has the array's plan.
+func TaskRecord(r *api.JobRecord, task int, isNext bool) api.JobRecord {
+	split := *r
+	split.Array.Pending = ""
+	split.Array.AllPending = nil
+	split.Array.Task = uint32(task)
+	if !isNext {
+		split.Times.Planned, split.SchedNodes = 0, ""
+	}
+	return split
+}
+
+// PendingTaskRecords yields a record for each pending task that r stands for, or else r itself (squeue --array). A record is
+// valid until the next.
+func PendingTaskRecords(r *api.JobRecord) iter.Seq[*api.JobRecord] {
+	return func(yield func(*api.JobRecord) bool) {
 		tasks := slurm.PendingTaskSet(&r.Array)
 		if tasks == nil {
-			out = append(out, r)
-			continue
+			yield(r)
+			return
 		}
+		var split api.JobRecord
 		first := tasks.Next(0)
 		for task := range tasks.All {
-			split := *r
-			split.Array.Pending = ""
-			split.Array.AllPending = nil
-			split.Array.Task = uint32(task)
-			if task != first { // the plan is that of the next task
-				split.Times.Planned, split.SchedNodes = 0, ""
+			split = TaskRecord(r, task, task == first)
+			if !yield(&split) {
+				return
 			}
-			out = append(out, &split)
+		}
+	}
+}
+
+// SplitArrays returns the results of PendingTaskRecords for all jobs.
+func SplitArrays(jobs []*api.JobRecord) (out []*api.JobRecord) {
+	for _, r := range jobs {
+		for task := range PendingTaskRecords(r) {
+			out = append(out, new(*task))
 		}
 	}
 	return out

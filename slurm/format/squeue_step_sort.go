@@ -1,67 +1,78 @@
 package format
 
-import (
-	"cmp"
-	"slices"
-	"strings"
-)
+import "strings"
 
-// SortSteps sorts the rows of squeue --steps by the value of --sort: field letters, each optionally
-// preceded by - for descending order. Ties are ordered by partition and step ID. It returns the
-// letters that do not apply to steps, which are skipped.
-func SortSteps(rows []*AcctRow, keys string, x *Context) (skipped string) {
-	var order []func(a, b *AcctRow) int
-	sign := 1
-	for _, letter := range strings.ReplaceAll(keys, "cluster", ",") + ",Pi" { // there is only one cluster
-		if letter == '-' {
-			sign = -1
-			continue
-		}
-		direction := sign
-		sign = 1
-		if compare := stepComparator(letter, x); compare != nil {
-			order = append(order, func(a, b *AcctRow) int { return direction * compare(a, b) })
-		} else if !strings.ContainsRune(",+ ", letter) {
-			skipped += string(letter)
-		}
-	}
-	slices.SortStableFunc(rows, func(a, b *AcctRow) int {
-		for _, compare := range order {
-			if d := compare(a, b); d != 0 {
-				return d
-			}
-		}
-		return 0
-	})
-	return skipped
+// StepOrder is a parsed sort specification of squeue --steps.
+type StepOrder []stepKey
+
+type stepKey struct {
+	reverse bool
+	append  stepKeyFunc
 }
 
-// stepComparator returns the comparison for a field letter, or nil if steps have no such sort key.
-func stepComparator(letter rune, x *Context) func(a, b *AcctRow) int {
+// stepKeyFunc is a keyFunc for steps.
+type stepKeyFunc func(dst []byte, x *Context, r *AcctRow) []byte
+
+// ParseStepOrder parses the value of --sort: field letters, each optionally preceded by - for
+// descending order. Ties are ordered by partition and step ID. It also returns the letters that do
+// not apply to steps, which are skipped.
+func ParseStepOrder(keys string) (order StepOrder, skipped string) {
+	reverse := false
+	for _, letter := range strings.ReplaceAll(keys, "cluster", ",") + ",Pi" { // there is only one cluster
+		if key := stepKeyOf(letter); key != nil {
+			order = append(order, stepKey{reverse, key})
+		} else if !strings.ContainsRune(",+ -", letter) {
+			skipped += string(letter)
+		}
+		reverse = letter == '-'
+	}
+	return order, skipped
+}
+
+// AppendKey appends bytes that sort as r does.
+func (o StepOrder) AppendKey(dst []byte, x *Context, r *AcctRow) []byte {
+	for _, k := range o {
+		start := len(dst)
+		dst = k.append(dst, x, r)
+		if k.reverse {
+			reverseKey(dst[start:])
+		}
+	}
+	return dst
+}
+
+// stepKeyOf returns the sort key for a field letter, or nil if steps have none.
+func stepKeyOf(letter rune) stepKeyFunc {
 	switch letter {
 	case 'i': // the batch step sorts last
-		return func(a, b *AcctRow) int { return cmp.Or(compareID(a.Job, b.Job), cmp.Compare(a.Step.ID, b.Step.ID)) }
+		return func(dst []byte, x *Context, r *AcctRow) []byte {
+			return appendNumbers(idKey(dst, x, r.Job), uint64(r.Step.ID))
+		}
 	case 'j':
-		return compareStepsBy(func(r *AcctRow) string { return r.Step.Name })
+		return stepStringKey(func(r *AcctRow) string { return r.Step.Name })
 	case 'l':
-		return compareStepsBy(func(r *AcctRow) int64 { return int64(StepLimit(r.Step)) })
+		return stepNumberKey(func(r *AcctRow) int64 { return int64(StepLimit(r.Step)) })
 	case 'M':
-		return compareStepsBy(func(r *AcctRow) int64 { return r.elapsed(x.Now) })
+		return func(dst []byte, x *Context, r *AcctRow) []byte { return appendNumbers(dst, unsigned(r.elapsed(x.Now))) }
 	case 'N':
-		return compareStepsBy(func(r *AcctRow) string { return strings.ReplaceAll(r.nodes(), "[", "") })
+		return stepStringKey(func(r *AcctRow) string { return strings.ReplaceAll(r.nodes(), "[", "") })
 	case 'P':
-		return compareStepsBy(func(r *AcctRow) string { return r.Job.Partition })
+		return stepStringKey(func(r *AcctRow) string { return r.Job.Partition })
 	case 'S':
-		return compareStepsBy(func(r *AcctRow) int64 { return int64(r.Step.Start) / 1000 })
+		return stepNumberKey(func(r *AcctRow) int64 { return int64(r.Step.Start) / 1000 })
 	case 'u':
-		return compareStepsBy(func(r *AcctRow) string { return r.Job.Owner.User })
+		return stepStringKey(func(r *AcctRow) string { return r.Job.Owner.User })
 	case 'U':
-		return compareStepsBy(func(r *AcctRow) uint32 { return r.Job.Owner.UID })
+		return stepNumberKey(func(r *AcctRow) int64 { return int64(r.Job.Owner.UID) })
 	}
 	return nil
 }
 
-// compareStepsBy returns a comparison of the values that get extracts.
-func compareStepsBy[T cmp.Ordered](get func(*AcctRow) T) func(a, b *AcctRow) int {
-	return func(a, b *AcctRow) int { return cmp.Compare(get(a), get(b)) }
+func stepNumberKey(get func(*AcctRow) int64) stepKeyFunc {
+	return func(dst []byte, _ *Context, r *AcctRow) []byte { return appendNumbers(dst, unsigned(get(r))) }
+}
+
+// stepStringKey is stringKey for steps.
+func stepStringKey(get func(*AcctRow) string) stepKeyFunc {
+	return func(dst []byte, _ *Context, r *AcctRow) []byte { return append(append(dst, get(r)...), 0) }
 }

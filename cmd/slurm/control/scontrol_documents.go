@@ -9,11 +9,6 @@ import (
 	"muster/slurm/format"
 )
 
-// writeJobs prints jobs as JSON or YAML.
-func writeJobs(in *cli.Invocation, yaml bool, list *api.JobList) int {
-	return in.PrintDocument(yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.WriteJobList(w, list) })
-}
-
 // writeNodes prints nodes as JSON or YAML.
 func writeNodes(in *cli.Invocation, yaml bool, list *api.NodeList) int {
 	return in.PrintDocument(yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.WriteNodes(w, list) })

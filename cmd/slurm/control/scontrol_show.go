@@ -142,31 +142,63 @@ func showJobs(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		}
 		q.Jobs = append(q.Jobs, refs...)
 	}
-	var list api.JobList
-	if err := cli.Fetch(in, api.MethodJobs, q, &list); err != nil {
+	chunks, head, err := fetchJobs(in, q)
+	if err != nil {
 		if o.quiet {
 			return 1
 		}
 		return in.ReportRPCError("slurm_load_jobs", err)
 	}
 	if o.json || o.yaml {
-		return writeJobs(in, o.yaml, &list)
+		return in.PrintJobDocument(o.yaml, head.Cluster, func(w *dataparser.Writer) error { return dataparser.WriteJobChunks(w, chunks) })
 	}
-	o.printRecordCount(in, len(list.Jobs))
-	in.ApplyBitstrLen(list.Jobs)
-	if len(list.Jobs) == 0 {
-		if id != "" {
-			fmt.Fprintf(in.Stderr, "Job %s not found\n", id)
-			return 1
-		}
+	count, err := printJobs(in, o, chunks, in.FormatContext(head.Now, head.Cluster, false))
+	switch {
+	case err != nil:
+		return in.ReportRPCError("slurm_load_jobs", err)
+	case count == 0 && id != "":
+		fmt.Fprintf(in.Stderr, "Job %s not found\n", id)
+		return 1
+	case count == 0:
 		fmt.Fprintln(in.Stdout, "No jobs in the system")
-		return 0
-	}
-	x := in.FormatContext(list.Now, list.Cluster, false)
-	for i := range list.Jobs {
-		in.Stdout.Write(format.AppendJob(nil, x, &list.Jobs[i], o.oneliner, o.details))
 	}
 	return 0
+}
+
+// fetchJobs returns the jobs that q selects, and the result of their Head.
+func fetchJobs(in *cli.Invocation, q *api.JobQuery) (cli.JobChunks, *api.JobList, error) {
+	chunks, err := in.FetchJobs(q)
+	if err != nil {
+		return nil, nil, err
+	}
+	head, err := chunks.Head()
+	return chunks, head, err
+}
+
+// printJobs prints jobs as they are decoded, and returns their number.
+func printJobs(in *cli.Invocation, o *ScontrolOptions, chunks cli.JobChunks, x *format.Context) (count int, err error) {
+	if o.verbose {
+		total := 0
+		err := api.DecodeJobs(chunks.Read, func(list *api.JobList) error {
+			total += len(list.Jobs)
+			return nil
+		})
+		if err != nil {
+			return 0, err
+		}
+		o.printRecordCount(in, total)
+	}
+	var buf []byte
+	err = api.DecodeJobs(chunks.Drain, func(list *api.JobList) error {
+		count += len(list.Jobs)
+		in.ApplyBitstrLen(list.Jobs)
+		for i := range list.Jobs {
+			buf = format.AppendJob(buf[:0], x, &list.Jobs[i], o.oneliner, o.details)
+			in.Stdout.Write(buf)
+		}
+		return nil
+	})
+	return count, err
 }
 
 // showNodes implements "scontrol show node".
@@ -325,25 +357,34 @@ func showSteps(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		step = refs[0].Step
 		named = refs[0].HasStep
 	}
-	var list api.JobList
-	if err := cli.Fetch(in, api.MethodJobs, q, &list); err != nil {
+	fail := func(err error) int {
 		in.Errorf("scontrol_print_step: slurm_get_job_steps(%s) failed: %s", id, cli.ErrorText(err))
 		return 1
 	}
+	chunks, head, err := fetchJobs(in, q)
+	if err != nil {
+		return fail(err)
+	}
 	wanted := func(s *job.Step) bool { return !named || s.ID == step }
 	if o.json || o.yaml {
-		return in.PrintDocument(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.WriteSteps(w, &list, wanted) })
+		return in.PrintJobDocument(o.yaml, head.Cluster, func(w *dataparser.Writer) error { return dataparser.WriteSteps(w, chunks.Drain, wanted) })
 	}
-	x := in.FormatContext(list.Now, list.Cluster, false)
+	x := in.FormatContext(head.Now, head.Cluster, false)
 	shown := 0
-	for i := range list.Jobs {
-		r := &list.Jobs[i]
-		for _, s := range format.CurrentSteps(r) {
-			if wanted(&s) {
-				in.Stdout.Write(format.AppendStep(nil, x, &format.AcctRow{Job: r, Step: &s}, o.oneliner))
-				shown++
+	err = api.DecodeJobs(chunks.Drain, func(list *api.JobList) error {
+		for i := range list.Jobs {
+			r := &list.Jobs[i]
+			for _, s := range format.CurrentSteps(r) {
+				if wanted(&s) {
+					in.Stdout.Write(format.AppendStep(nil, x, &format.AcctRow{Job: r, Step: &s}, o.oneliner))
+					shown++
+				}
 			}
 		}
+		return nil
+	})
+	if err != nil {
+		return fail(err)
 	}
 	if shown == 0 && id != "" {
 		fmt.Fprintf(in.Stdout, "Job step %s not found\n", id)
@@ -418,15 +459,21 @@ func ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 
 // showCompleting lists the jobs in state COMPLETING.
 func showCompleting(in *cli.Invocation) int {
-	var list api.JobList
-	if code := cli.FetchOrReport(in, "slurm_load_jobs", api.MethodJobs, &api.JobQuery{Flags: job.Completing}, &list); code != 0 {
-		return code
+	chunks, err := in.FetchJobs(&api.JobQuery{Flags: job.Completing})
+	if err != nil {
+		return in.ReportRPCError("slurm_load_jobs", err)
 	}
-	x := in.FormatContext(list.Now, list.Cluster, false)
-	for i := range list.Jobs {
-		r := &list.Jobs[i]
-		fmt.Fprintf(in.Stdout, "JobId=%d EndTime=%s CompletingTime=%s Nodes(COMPLETING)=%s \n",
-			r.ID, x.Times.Append(nil, r.Times.End, "Unknown"), slurm.AppendDuration(nil, list.Now.Unix()-r.Times.End.Unix()), r.Nodes)
+	err = api.DecodeJobs(chunks.Drain, func(list *api.JobList) error {
+		x := in.FormatContext(list.Now, list.Cluster, false)
+		for i := range list.Jobs {
+			r := &list.Jobs[i]
+			fmt.Fprintf(in.Stdout, "JobId=%d EndTime=%s CompletingTime=%s Nodes(COMPLETING)=%s \n",
+				r.ID, x.Times.Append(nil, r.Times.End, "Unknown"), slurm.AppendDuration(nil, list.Now.Unix()-r.Times.End.Unix()), r.Nodes)
+		}
+		return nil
+	})
+	if err != nil {
+		return in.ReportRPCError("slurm_load_jobs", err)
 	}
 	return 0
 }

@@ -3,7 +3,6 @@ package listing
 import (
 	"muster/api"
 	"muster/cmd/slurm/cli"
-	"muster/internal/wire"
 	"muster/slurm/dataparser"
 	"muster/slurm/format"
 )
@@ -11,28 +10,11 @@ import (
 // printDocument prints the jobs as JSON or YAML.
 func (o *squeueOptions) printDocument(in *cli.Invocation) int {
 	o.query.Fields = api.JobAll &^ api.JobSteps
-	chunks, code := o.fetchChunks(in)
+	chunks, head, code := o.fetchJobs(in)
 	if code != 0 {
 		return code
 	}
-	var first api.JobList
-	err := wire.Decode(chunks[0], &first)
-	if err == nil && !o.clusters.Check(in, first.Cluster) {
-		return 1
-	}
-	decodeChunk := func(i int) (*api.JobList, error) {
-		if i == 0 {
-			return &first, err
-		}
-		list := &api.JobList{}
-		list.Grow(1, o.query.Fields)
-		return list, wire.Decode(chunks[i], list)
-	}
-	code = in.PrintDocument(o.yaml, first.Cluster, nil, func(w *dataparser.Writer) { err = dataparser.WriteJobs(w, len(chunks), decodeChunk) })
-	if err != nil {
-		return in.ReportRPCError("slurm_load_jobs", err)
-	}
-	return code
+	return in.PrintJobDocument(o.yaml, head.Cluster, func(w *dataparser.Writer) error { return dataparser.WriteJobChunks(w, chunks) })
 }
 
 // printDocument prints the nodes as JSON or YAML, grouped like the lines of sinfo's default table.

@@ -80,8 +80,8 @@ func (o *squeueOptions) list(in *cli.Invocation) int {
 		buf = t.AppendHeader(buf)
 	}
 	in.Stdout.Write(buf)
-	for _, row := range rows.sorted() {
-		in.Stdout.WriteString(row.text)
+	for line := range rows.sorted {
+		in.Stdout.Write(line)
 	}
 	return 0
 }
@@ -98,38 +98,29 @@ func (o *squeueOptions) appendPreamble(buf []byte, in *cli.Invocation, now job.T
 	return buf
 }
 
-// fetchJobs fetches and decodes the jobs. A nonzero exit code means that an error was printed.
-func (o *squeueOptions) fetchJobs(in *cli.Invocation) (*api.JobList, int) {
+// fetchJobs returns the jobs and the result of their Head. A nonzero exit code means that an error was printed.
+func (o *squeueOptions) fetchJobs(in *cli.Invocation) (cli.JobChunks, *api.JobList, int) {
 	chunks, code := o.fetchChunks(in)
 	if code != 0 {
-		return nil, code
+		return nil, nil, code
 	}
-	list := &api.JobList{}
-	list.Grow(len(chunks), o.query.Fields)
-	for _, b := range chunks {
-		if err := wire.Decode(b, list); err != nil {
-			return nil, in.ReportRPCError("slurm_load_jobs", err)
-		}
+	head, err := chunks.Head()
+	if err != nil {
+		return nil, nil, in.ReportRPCError("slurm_load_jobs", err)
 	}
-	if !o.clusters.Check(in, list.Cluster) {
-		return nil, 1
+	if !o.clusters.Check(in, head.Cluster) {
+		return nil, nil, 1
 	}
-	in.ApplyBitstrLen(list.Jobs)
-	return list, 0
+	return chunks, head, 0
 }
 
 // fetchChunks fetches the jobs and returns the response as one or more encoded api.JobList
 // messages.
-func (o *squeueOptions) fetchChunks(in *cli.Invocation) ([][]byte, int) {
+func (o *squeueOptions) fetchChunks(in *cli.Invocation) (cli.JobChunks, int) {
 	if o.noUser || o.noJobs || o.noStates {
 		return [][]byte{wire.Encode(nil, &api.JobList{Now: job.NewTime(in.Now())})}, 0
 	}
-	c, err := in.Connect()
-	if err != nil {
-		return nil, in.ReportRPCError("slurm_load_jobs", err)
-	}
-	defer c.Close()
-	chunks, _, err := c.ReadAll(api.MethodJobs.NewCall(&o.query))
+	chunks, err := in.FetchJobs(&o.query)
 	var refused *api.Error
 	isRefusal := errors.As(err, &refused)
 	switch {
@@ -193,44 +184,79 @@ func (o *squeueOptions) listSteps(in *cli.Invocation) int {
 	o.query.States = 1<<job.Running | 1<<job.Suspended
 	o.query.Flags = 0
 	o.query.AnyState = false
-	list, code := o.fetchJobs(in)
+	chunks, head, code := o.fetchJobs(in)
 	if code != 0 {
 		return code
 	}
-	x := in.FormatContext(list.Now, list.Cluster, o.keepUnits)
-	var jobs []*api.JobRecord
-	for i := range list.Jobs {
-		if r := &list.Jobs[i]; o.selectsRunTime(r, x.Now) {
-			jobs = append(jobs, r)
-		}
-	}
-	order.Sort(jobs, x)
+	x := in.FormatContext(head.Now, head.Cluster, o.keepUnits)
 	if o.json || o.yaml {
-		selected := &api.JobList{Now: list.Now, Cluster: list.Cluster}
-		for _, r := range jobs {
-			selected.Jobs = append(selected.Jobs, *r)
-		}
-		return in.PrintDocument(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.WriteSteps(w, selected, func(*job.Step) bool { return true }) })
+		return in.PrintJobDocument(o.yaml, head.Cluster, func(w *dataparser.Writer) error { return o.writeSteps(in, w, chunks, head, order) })
 	}
-	var rows []*format.AcctRow
-	for _, r := range jobs {
+	stepOrder, skipped := format.ParseStepOrder(o.sort)
+	var rows rowList
+	var buf []byte
+	records, err := o.eachSelectedJob(in, chunks, func(r *api.JobRecord) {
 		for _, s := range format.Steps(r) {
 			if s.End == 0 && o.selectsStep(r, s.ID) {
-				rows = append(rows, &format.AcctRow{Job: r, Step: &s})
+				row := &format.AcctRow{Job: r, Step: &s}
+				buf = stepOrder.AppendKey(buf[:0], x, row)
+				keySize := len(buf)
+				buf = t.AppendRow(buf, x, row)
+				rows.add(buf, keySize)
 			}
 		}
+	})
+	if err != nil {
+		return in.ReportRPCError("slurm_load_jobs", err)
 	}
-	skipped := format.SortSteps(rows, o.sort, x)
 	if skipped != "" && o.sort != in.Env("SQUEUE_SORT") { // the variable is usually meant for jobs
 		fmt.Fprintf(in.Stderr, "%s: warning: steps cannot be sorted by %q\n", in.Name, skipped)
 	}
-	buf := o.appendPreamble(nil, in, list.Now, len(list.Jobs))
+	buf = o.appendPreamble(nil, in, head.Now, records)
 	if !o.noHeader {
 		buf = t.AppendHeader(buf)
 	}
-	for _, row := range rows {
-		buf = t.AppendRow(buf, x, row)
-	}
 	in.Stdout.Write(buf)
+	for _, row := range rows.sorted() {
+		in.Stdout.Write(row.text())
+	}
 	return 0
+}
+
+// eachSelectedJob drains chunks, and calls visit for the jobs that pass the client-side filters. It returns the number of all jobs.
+func (o *squeueOptions) eachSelectedJob(in *cli.Invocation, chunks cli.JobChunks, visit func(*api.JobRecord)) (records int, err error) {
+	err = api.DecodeJobs(chunks.Drain, func(list *api.JobList) error {
+		records += len(list.Jobs)
+		in.ApplyBitstrLen(list.Jobs)
+		for i := range list.Jobs {
+			if r := &list.Jobs[i]; o.selectsRunTime(r, list.Now) {
+				visit(r)
+			}
+		}
+		return nil
+	})
+	return records, err
+}
+
+// writeSteps writes the steps of the selected jobs in the given order. It sorts the jobs in their encoded form, which is the smallest.
+func (o *squeueOptions) writeSteps(in *cli.Invocation, w *dataparser.Writer, chunks cli.JobChunks, head *api.JobList, order *format.Order) error {
+	x := in.FormatContext(head.Now, head.Cluster, o.keepUnits)
+	var rows rowList
+	var buf []byte
+	one := &api.JobList{Now: head.Now, Cluster: head.Cluster}
+	sorted := cli.JobChunks{wire.Encode(nil, one)}
+	_, err := o.eachSelectedJob(in, chunks, func(r *api.JobRecord) {
+		buf = order.AppendKey(buf[:0], x, r)
+		keySize := len(buf)
+		one.Jobs = append(one.Jobs[:0], *r)
+		buf = wire.Encode(buf, one)
+		rows.add(buf, keySize)
+	})
+	if err != nil {
+		return err
+	}
+	for _, row := range rows.sorted() {
+		sorted = append(sorted, row.text())
+	}
+	return dataparser.WriteSteps(w, sorted.Drain, func(*job.Step) bool { return true })
 }
