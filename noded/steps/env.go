@@ -145,7 +145,8 @@ func (t *task) buildSpec() error {
 	}
 	if t.out != nil {
 		s.Stdout = t.pipePath("out")
-		s.OutputTerminal = st.start.Unbuffered && !t.terminal
+		// The SSH server buffers nothing, and a terminal would pass its output on in pieces of 4 kB.
+		s.OutputTerminal = st.start.Unbuffered && !t.terminal && !st.servesSSH()
 		s.HoldOut = append(s.HoldOut, s.Stdout)
 	}
 	if t.err != nil {
