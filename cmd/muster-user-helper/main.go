@@ -182,5 +182,7 @@ func stop(dir string) error {
 	if err != nil {
 		return err
 	}
-	return sandbox.Stop(dir, spec)
+	return sandbox.Stop(dir, spec, func(line string) {
+		syscall.Write(shepherd.ControlFD, []byte(container.NoticeMark+line+"\n")) // noded may have been restarted
+	})
 }

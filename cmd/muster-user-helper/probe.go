@@ -41,7 +41,7 @@ func runProbe(dir string) error {
 	}
 	task := exec.Command("/proc/self/exe", container.EnterCommand, dir, filepath.Join(container.BinDir, container.Program), container.NoopCommand)
 	output, taskErr := task.CombinedOutput()
-	if err := sandbox.Stop(dir, spec); err != nil {
+	if err := sandbox.Stop(dir, spec, func(string) {}); err != nil {
 		return err
 	}
 	syscall.Wait4(-1, nil, syscall.WNOHANG, nil) // the monitor, which the host's init might not reap

@@ -177,3 +177,6 @@ func ReadSpec(dir string) (*Spec, error) {
 	}
 	return spec, nil
 }
+
+// NoticeMark begins a line for the user that StopCommand writes to noded, before any reason for its failure.
+const NoticeMark = "\x00"

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -116,44 +117,52 @@ var ErrTimeout = errors.New("timed out")
 // RunHelper runs a process from HelperSpec with a control socket at the given path, in a directory that only
 // root can write to. It returns the process's exit status and up to maxBytes that it wrote to shepherd.ControlFD.
 func (g *Group) RunHelper(ctx context.Context, s *shepherd.Spec, socket string, limit time.Duration, maxBytes int64) (status uint32, output []byte, err error) {
+	status, err = g.StreamHelper(ctx, s, socket, limit, func(control io.Reader) {
+		output, _ = io.ReadAll(io.LimitReader(control, maxBytes)) // a timeout ends the output like EOF
+	})
+	return status, output, err
+}
+
+// StreamHelper is like RunHelper, but has consume read the untrusted output while the process runs. It returns after consume
+// has, which is not called if the process never connects.
+func (g *Group) StreamHelper(ctx context.Context, s *shepherd.Spec, socket string, limit time.Duration, consume func(io.Reader)) (status uint32, err error) {
 	s.ControlSocket = socket
 	os.Remove(socket) // left by an earlier run; ListenControl reports any problem
 	listener, err := shepherd.ListenControl(socket)
 	if err != nil {
-		return 0, nil, err
+		return 0, err
 	}
 	defer os.Remove(socket)
 	defer fdpass.CloseUntrusted(listener)
 	reading, stopReading := context.WithCancel(ctx)
 	defer stopReading()
-	read := make(chan []byte, 1)
-	go func() { read <- readControl(reading, listener, maxBytes) }()
+	var reader sync.WaitGroup
+	reader.Go(func() { readControl(reading, listener, consume) })
 
 	start := time.Now()
 	status, err = g.Runner.RunProcess(ctx, s, limit)
 	defer time.AfterFunc(controlDrainTime, stopReading).Stop()
-	output = <-read
+	reader.Wait()
 	if err == nil && status != 0 && time.Since(start) >= limit {
 		err = fmt.Errorf("%w after %s", ErrTimeout, limit)
 	}
-	return status, output, err
+	return status, err
 }
 
 // controlDrainTime bounds reading from a helper that has exited. Its output is already buffered, but a process
 // that inherited the socket may keep it open.
 const controlDrainTime = time.Second
 
-func readControl(ctx context.Context, listener *net.UnixListener, maxBytes int64) []byte {
+func readControl(ctx context.Context, listener *net.UnixListener, consume func(io.Reader)) {
 	defer context.AfterFunc(ctx, func() { listener.SetDeadline(time.Now()) })()
 	accepted, err := listener.AcceptUnix()
 	if err != nil {
-		return nil
+		return
 	}
 	conn := fdpass.Untrusted{UnixConn: accepted}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.SetDeadline(time.Now()) })()
-	data, _ := io.ReadAll(io.LimitReader(conn, maxBytes)) // a timeout ends the output like EOF
-	return data
+	consume(conn)
 }
 
 // HelperSpec returns the specification of a process that runs args with the group's user, cgroup, mount

@@ -56,6 +56,7 @@ type activity struct{ ongoing, done string }
 var (
 	pulling   = activity{"pulling", "pulled"}
 	unpacking = activity{"unpacking", "unpacked"}
+	saving    = activity{"saving", "saved"}
 )
 
 // meter reports the progress of one image. It prints nothing for a quick transfer that is not announced. Only announce

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -40,14 +41,17 @@ type Changes struct {
 }
 
 // Save atomically writes the directory root, with config and changes, to a squashfs file that Open and enroot can
-// run. It does not modify root, and containers that use an earlier file at path are not affected.
-func Save(ctx context.Context, root string, config Config, changes Changes, path string) error {
+// run. It does not modify root, and containers that use an earlier file at path are not affected. It reports
+// its progress to the Notify and Display of opts.
+func Save(ctx context.Context, root string, config Config, changes Changes, path string, opts Options) (err error) {
+	meter := newMeter(saving, path, opts)
+	defer func() { meter.stop(err) }()
 	file, err := createBeside(path)
 	if err != nil {
 		return saveError(path, err)
 	}
 	defer file.Close()
-	err = writeSquashfs(ctx, root, config, changes, file)
+	err = writeSquashfs(ctx, root, config, changes, file, meter)
 	if err == nil {
 		err = file.Sync()
 	}
@@ -93,7 +97,7 @@ func createBeside(path string) (*os.File, error) {
 // wildcardEscaper quotes the characters that are special in an exclusion of mksquashfs.
 var wildcardEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `(`, `\(`, `...`, `\...`)
 
-func writeSquashfs(ctx context.Context, root string, config Config, changes Changes, output *os.File) error {
+func writeSquashfs(ctx context.Context, root string, config Config, changes Changes, output *os.File, meter *meter) error {
 	mksquashfs, err := findMksquashfs()
 	if err != nil {
 		return err
@@ -112,6 +116,10 @@ func writeSquashfs(ctx context.Context, root string, config Config, changes Chan
 
 	// Without -exit-on-error, an unreadable file would be saved as an empty file.
 	args := []string{"-noappend", "-all-root", "-no-xattrs", "-no-progress", "-exit-on-error", "-mem", "128M", "-processors", toolThreads()}
+	survey := surveyFiles(ctx, root, changes.Omit)
+	if survey.mostOfOneSize > maxComparedFiles {
+		args = append(args, "-no-duplicates")
+	}
 	info, err := os.Lstat(filepath.Join(root, "etc"))
 	switch {
 	case err != nil:
@@ -141,11 +149,18 @@ func writeSquashfs(ctx context.Context, root string, config Config, changes Chan
 	outputPath := fmt.Sprintf("/proc/self/fd/%d", 3+len(contents))
 	contents = append(contents, output)
 
+	var pid atomic.Int64
+	meter.start(survey.bytes, func() int64 {
+		read, _ := transferredBytes(int(pid.Load()))
+		return read
+	})
 	run := func(compression ...string) (messages string, err error) {
 		var stderr strings.Builder
 		cmd := toolCommand(ctx, mksquashfs, slices.Concat([]string{root, outputPath}, compression, args), contents...)
 		cmd.Stderr = &stderr
-		err = runTool(cmd)
+		started, result := startTool(cmd)
+		pid.Store(int64(started))
+		err = <-result
 		return stderr.String(), err
 	}
 	messages, err := run("-comp", "zstd", "-Xcompression-level", "1")
@@ -157,6 +172,46 @@ func writeSquashfs(ctx context.Context, root string, config Config, changes Chan
 			strings.Join(strings.Fields(messages), " "))
 	}
 	return nil
+}
+
+// maxComparedFiles is the number of files of one size among which mksquashfs may look for duplicates. It compares each
+// with all before it, which takes a second or two for this many.
+const maxComparedFiles = 10_000
+
+// fileSurvey describes the regular files below a directory. A file with several links counts once.
+type fileSurvey struct {
+	bytes         int64
+	mostOfOneSize int // among the files that are not empty
+}
+
+// surveyFiles skips the paths in omit, which are relative to root, and what it cannot read, which mksquashfs reports.
+func surveyFiles(ctx context.Context, root string, omit []string) (survey fileSurvey) {
+	omitted := map[string]bool{}
+	for _, name := range omit {
+		omitted[filepath.Join(root, name)] = true
+	}
+	bySize := map[int64]int{}
+	linked := map[uint64]bool{}
+	filepath.WalkDir(root+"/", func(path string, entry fs.DirEntry, err error) error { // the slash follows a link to root
+		if err == nil && omitted[path] && entry.IsDir() {
+			return fs.SkipDir
+		}
+		if err != nil || omitted[path] || !entry.Type().IsRegular() {
+			return ctx.Err()
+		}
+		var stat unix.Stat_t
+		if unix.Lstat(path, &stat) != nil || stat.Size == 0 || stat.Nlink > 1 && linked[stat.Ino] {
+			return nil
+		}
+		if stat.Nlink > 1 {
+			linked[stat.Ino] = true
+		}
+		bySize[stat.Size]++
+		survey.bytes += stat.Size
+		survey.mostOfOneSize = max(survey.mostOfOneSize, bySize[stat.Size])
+		return nil
+	})
+	return survey
 }
 
 // memoryFile returns an anonymous file with the given contents.

@@ -111,13 +111,7 @@ func toolCommand(ctx context.Context, path string, args []string, files ...*os.F
 	return cmd
 }
 
-// runTool runs a command, and kills it if this process dies.
-func runTool(cmd *exec.Cmd) error {
-	_, result := startTool(cmd)
-	return <-result
-}
-
-// startTool is runTool in the background. The caller may close the inherited files as soon as it
+// startTool starts a command, which is killed if this process dies. The caller may close the inherited files as soon as it
 // returns. The channel receives the error of starting the command or of waiting for it. The
 // process ID is 0 if it did not start.
 func startTool(cmd *exec.Cmd) (pid int, done <-chan error) {
@@ -216,7 +210,12 @@ func unpackSquashfs(ctx context.Context, file *os.File, dir string, opts Options
 	}
 	meter := newMeter(unpacking, file.Name(), opts)
 	defer func() { meter.stop(err) }()
-	started := func(pid int) { meter.start(total, func() int64 { return writtenBytes(pid) }) }
+	started := func(pid int) {
+		meter.start(total, func() int64 {
+			_, written := transferredBytes(pid)
+			return written
+		})
+	}
 
 	// The queues are in megabytes, and are charged to the job's memory.
 	args := []string{"-no-progress", "-no-xattrs", "-processors", toolThreads(), "-da", "16", "-fr", "16", "-d", dir, inheritedFile}
@@ -236,12 +235,11 @@ func unpackSquashfs(ctx context.Context, file *os.File, dir string, opts Options
 	return filepath.WalkDir(dir, sanitizeFile)
 }
 
-// writtenBytes returns how much a process has written, or 0 if it has exited or the kernel does not count that.
-func writtenBytes(pid int) int64 {
+// transferredBytes returns how much a process has read and written, or 0 if it has exited or the kernel does not count that.
+func transferredBytes(pid int) (read, written int64) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
-	var read, written int64
 	fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written)
-	return written
+	return read, written
 }
 
 func unsquashfsError(err error, message string) error {

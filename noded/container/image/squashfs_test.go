@@ -27,7 +27,7 @@ func save(t *testing.T, path, name string) {
 	t.Helper()
 	root := t.TempDir()
 	images.WriteFiles(t, root, images.Files{"name": {Data: name}})
-	must(t, Save(t.Context(), root, Config{}, Changes{}, path))
+	must(t, Save(t.Context(), root, Config{}, Changes{}, path, Options{Notify: func(string) {}}))
 }
 
 // hostileSquashfs returns an image with devices, a setuid file, foreign owners and files without
@@ -74,7 +74,7 @@ func TestSave(t *testing.T) {
 	config := Config{Env: []string{"A=new", "B=two\nlines"}, WorkDir: "/work $dir", Entrypoint: []string{"/init"}}
 	must(t, CheckSave(path))
 	wantEmptyDir(t, filepath.Dir(path))
-	must(t, Save(t.Context(), root, config, Changes{}, path))
+	must(t, Save(t.Context(), root, config, Changes{}, path, Options{Notify: func(string) {}}))
 	if after := listTree(t, root); after != before {
 		t.Errorf("Save changed the root from %q to %q", before, after)
 	}
@@ -107,7 +107,7 @@ func TestSave_Errors(t *testing.T) {
 	}
 	root := t.TempDir()
 	images.WriteFiles(t, root, images.Files{"etc": {}})
-	wantContains(t, fmt.Sprint(Save(t.Context(), root, Config{}, Changes{}, dir+"/a.sqsh")), "not a directory")
+	wantContains(t, fmt.Sprint(Save(t.Context(), root, Config{}, Changes{}, dir+"/a.sqsh", Options{Notify: func(string) {}})), "not a directory")
 	wantEmptyDir(t, dir)
 }
 
@@ -185,5 +185,17 @@ func TestScanTool_ToolLeavesChild(t *testing.T) {
 	})
 	if err != nil || got != "done" {
 		t.Errorf("got %q, %v, want the output and no error", got, err)
+	}
+}
+
+func TestSurveyFiles_CountsWhatIsSaved(t *testing.T) {
+	root := t.TempDir()
+	must(t, os.Mkdir(filepath.Join(root, "omitted"), 0o700))
+	for name, text := range map[string]string{"a": "12", "b": "34", "c": "567", "omitted/d": "89", "e": "01", "f": "", "g": "", "h": ""} {
+		must(t, os.WriteFile(filepath.Join(root, name), []byte(text), 0o600))
+	}
+	must(t, os.Link(filepath.Join(root, "a"), filepath.Join(root, "link")))
+	if got, want := surveyFiles(t.Context(), root, []string{"omitted", "e"}), (fileSurvey{bytes: 7, mostOfOneSize: 2}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

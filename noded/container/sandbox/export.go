@@ -140,7 +140,7 @@ func Save(encoded string) error {
 		return err
 	}
 	defer root.temp.Release()
-	return sharedpath.InParent(r.Output, func(output string) error { return root.save(ctx, output) })
+	return sharedpath.InParent(r.Output, func(output string) error { return root.save(ctx, output, source.options) })
 }
 
 // saveContainer saves a container without delaying the steps that start in it meanwhile.
@@ -176,5 +176,5 @@ func saveContainer(ctx context.Context, source *imageSource, name, output string
 	}
 	defer root.temp.Release()
 	root.changesDir = c.entry.Dir // it lists the transient files
-	return root.save(ctx, output)
+	return root.save(ctx, output, source.options)
 }

@@ -7,22 +7,42 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"muster/noded/container"
+	"muster/noded/container/image"
 )
 
 // saveResultFile holds the error of --container-save, or nothing if it succeeded. A restarted noded may
 // call Stop again after the monitor has exited.
 const saveResultFile = "save-result"
 
+// saveProgressFile holds the lines that report the progress of --container-save. Stop looks for new ones every progressPollInterval.
+const (
+	saveProgressFile     = "save-progress"
+	progressPollInterval = 500 * time.Millisecond
+)
+
 func shouldSave(spec *container.Spec) bool { return spec.Options.Save != "" && spec.FirstNode }
 
 // Stop makes the monitor of the container in dir perform --container-save and exit, and waits for that.
-// It can be called repeatedly.
-func Stop(dir string, spec *container.Spec) error {
-	stopMonitor(dir)
+// It passes the progress of a slow save to notify, and can be called repeatedly.
+func Stop(dir string, spec *container.Spec, notify func(line string)) error {
+	shown := 0
+	showProgress := func() {
+		text, _ := os.ReadFile(filepath.Join(dir, saveProgressFile)) // a quick save has none
+		for line := range strings.Lines(string(text[min(shown, len(text)):])) {
+			if complete, ok := strings.CutSuffix(line, "\n"); ok {
+				notify(complete)
+				shown += len(line)
+			}
+		}
+	}
+	stopMonitor(dir, showProgress)
+	showProgress()
 	if !shouldSave(spec) {
 		return nil
 	}
@@ -37,8 +57,8 @@ func Stop(dir string, spec *container.Spec) error {
 }
 
 // stopMonitor returns when the monitor has exited or cannot be reached. In the latter case, it is killed
-// with the step's other processes.
-func stopMonitor(dir string) {
+// with the step's other processes. It calls meanwhile at intervals until the monitor answers.
+func stopMonitor(dir string, meanwhile func()) {
 	conn, err := dial(filepath.Join(dir, socketName))
 	if err != nil {
 		return
@@ -48,7 +68,9 @@ func stopMonitor(dir string) {
 		return
 	}
 	var pid int
-	if err := json.NewDecoder(conn).Decode(&pid); err != nil {
+	answered := make(chan error, 1)
+	go func() { answered <- json.NewDecoder(conn).Decode(&pid) }()
+	if err := await(answered, meanwhile); err != nil {
 		return
 	}
 	process, err := unix.PidfdOpen(pid, 0)
@@ -60,6 +82,17 @@ func stopMonitor(dir string) {
 	for {
 		if _, err := unix.Poll(exited, -1); err != unix.EINTR {
 			return
+		}
+	}
+}
+
+func await(result <-chan error, meanwhile func()) error {
+	for {
+		select {
+		case err := <-result:
+			return err
+		case <-time.After(progressPollInterval):
+			meanwhile()
 		}
 	}
 }
@@ -87,5 +120,9 @@ func (m *monitor) save(ctx context.Context) error {
 	if m.err != nil || !shouldSave(m.spec) {
 		return nil
 	}
-	return m.root.save(ctx, m.spec.Options.Save)
+	var lines []byte
+	return m.root.save(ctx, m.spec.Options.Save, image.Options{Notify: func(line string) {
+		lines = append(lines, line+"\n"...)
+		os.WriteFile(filepath.Join(m.dir, saveProgressFile), lines, 0o600) // the save matters more than its progress
+	}})
 }

@@ -108,7 +108,7 @@ func (r *rootFS) removeTransient(ctx context.Context) error {
 }
 
 // save writes the root file system, without its transient files, to a squashfs file. Steps may be using it.
-func (r *rootFS) save(ctx context.Context, file string) error {
+func (r *rootFS) save(ctx context.Context, file string, progress image.Options) error {
 	root, err := os.OpenRoot(r.path)
 	if err != nil {
 		return err
@@ -130,5 +130,5 @@ func (r *rootFS) save(ctx context.Context, file string) error {
 	if r.hasOwnEnvironment() {
 		config.Env = nil // keeps the file as it is
 	}
-	return image.Save(ctx, r.path, config, changes, file)
+	return image.Save(ctx, r.path, config, changes, file, progress)
 }

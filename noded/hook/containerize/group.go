@@ -1,10 +1,12 @@
 package containerize
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -29,6 +31,8 @@ const (
 
 	// maxReasonBytes bounds the text with which a command explains its failure.
 	maxReasonBytes = 4 << 10
+	// maxNoticeBytes bounds the progress that a command reports. It lasts for days.
+	maxNoticeBytes = 1 << 20
 )
 
 // groupHook manages the container of one step on this node, or of the batch script.
@@ -144,13 +148,30 @@ func (h *groupHook) Teardown(ctx context.Context) error {
 
 var errNoReason = errors.New("no reason given")
 
+// readReason returns the reason for a command's failure. It passes the notices before that to notify, unless that is nil.
+func readReason(control io.Reader, notify func(string)) []byte {
+	in := bufio.NewReader(io.LimitReader(control, maxNoticeBytes+maxReasonBytes))
+	for {
+		if mark, _ := in.Peek(len(container.NoticeMark)); string(mark) != container.NoticeMark {
+			reason, _ := io.ReadAll(io.LimitReader(in, maxReasonBytes)) // a timeout ends the output like EOF
+			return reason
+		}
+		if line, err := in.ReadString('\n'); err == nil && notify != nil {
+			notify(container.Program + ": " + line[len(container.NoticeMark):])
+		}
+	}
+}
+
 // run runs a subcommand of muster-user-helper and returns the reason for its failure.
 func (h *groupHook) run(ctx context.Context, id hook.HelperID, command string, limit time.Duration) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	s := h.group.HelperSpec(id, h.program(), command, h.dir)
-	status, output, err := h.group.RunHelper(ctx, s, h.dir+"."+command, limit, maxReasonBytes) // the parent belongs to root
+	var output []byte
+	status, err := h.group.StreamHelper(ctx, s, h.dir+"."+command, limit, func(control io.Reader) { // the parent belongs to root
+		output = readReason(control, h.group.Notify)
+	})
 	if errors.Is(err, hook.ErrTimeout) {
 		return fmt.Errorf("%s %s %w; a file system may be stalled", container.Program, command, err)
 	}
