@@ -2,6 +2,7 @@ package cli
 
 import (
 	"muster/api"
+	"muster/internal/gctune"
 	"muster/internal/wire"
 	"muster/slurm/dataparser"
 )
@@ -9,6 +10,13 @@ import (
 // JobChunks is a complete response of api.MethodJobs. Commands decode it a few jobs at a time, because a decoded job takes
 // about ten times as much memory. They receive all of it first, so that neither a failover nor a pager cuts a listing short.
 type JobChunks [][]byte
+
+// By default, garbage could double the memory that a large response takes. Collecting more often costs little, because chunks
+// hold no pointers.
+const (
+	largeResponseBytes     = 16 << 20
+	largeResponseGCPercent = 20
+)
 
 // FetchJobs connects to the cluster and returns the jobs that a query selects.
 func (in *Invocation) FetchJobs(query *api.JobQuery) (JobChunks, error) {
@@ -18,6 +26,13 @@ func (in *Invocation) FetchJobs(query *api.JobQuery) (JobChunks, error) {
 	}
 	defer c.Close()
 	chunks, _, err := c.ReadAll(api.MethodJobs.NewCall(query))
+	size := 0
+	for _, chunk := range chunks {
+		size += len(chunk)
+	}
+	if size > largeResponseBytes {
+		gctune.SetPercent(largeResponseGCPercent)
+	}
 	return chunks, err
 }
 
