@@ -12,6 +12,8 @@ import (
 	"os/exec"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"muster/internal/english"
 	"muster/internal/siteprogram"
 	"muster/noded/data/joboutput/fileread"
@@ -20,6 +22,8 @@ import (
 const (
 	// maxResponseBytes leaves room for the base64 encoding of the data.
 	maxResponseBytes = 2 * fileread.MaxBytes
+	// pipeBytes lets the helper write a part at once.
+	pipeBytes = 1 << 20
 	// maxQuotedBytes bounds the helper's output in an error.
 	maxQuotedBytes = 512
 	// helperLifetime bounds the life of a helper that is in constant use. Another one takes over.
@@ -49,6 +53,7 @@ func startHelper(args []string) (*helper, error) {
 	if err != nil {
 		return nil, errors.Join(err, stdin.Close(), requests.Close())
 	}
+	unix.FcntlInt(stdout.Fd(), unix.F_SETPIPE_SZ, pipeBytes) // the default size is only slower
 	ctx, kill := context.WithCancel(context.Background())
 	h := &helper{args: args, requests: requests, output: output, limit: io.LimitedReader{R: output}, kill: kill, exited: make(chan struct{})}
 	h.responses = bufio.NewReader(&h.limit)
