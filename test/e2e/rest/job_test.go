@@ -151,3 +151,18 @@ func TestJobOutput(t *testing.T) {
 		user.expect(http.StatusForbidden, http.MethodGet, path+"?file=stderr", nil)
 	})
 }
+
+func TestJobOutput_DownloadOfManyParts(t *testing.T) {
+	t.Parallel()
+	user := newSite(t, "").admin
+	const lines = 500_000
+	var want strings.Builder
+	for i := range lines {
+		fmt.Fprintln(&want, i+1)
+	}
+	path := "/api/v1/jobs/" + user.sbatch("--wrap", fmt.Sprint("seq ", lines)) + "/output"
+	poll.UntilWithin(t, eventTimeout, "the whole output", func() bool { return int(get[v1.JobOutput](user, path).Size) == want.Len() })
+	if got := user.expect(http.StatusOK, http.MethodGet, path+"/download", nil); string(got) != want.String() {
+		t.Errorf("downloaded %d bytes that differ from the %d of the file", len(got), want.Len())
+	}
+}
