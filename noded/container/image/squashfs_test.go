@@ -56,7 +56,9 @@ func TestSave_WritesThroughNoLinkInThePlaceOfItsFile(t *testing.T) {
 	defer output.Close()
 	must(t, os.Rename(output.Name(), dir+"/moved"))
 	must(t, os.Symlink("thesis", output.Name()))
-	must(t, writeSquashfs(t.Context(), t.TempDir(), Config{}, Changes{}, output))
+	meter := newMeter(saving, output.Name(), Options{Notify: func(string) {}})
+	defer meter.stop(nil)
+	must(t, writeSquashfs(t.Context(), t.TempDir(), Config{}, Changes{}, output, meter))
 	wantFile(t, dir, "thesis", "mine")
 }
 
@@ -169,10 +171,10 @@ func TestWrittenBytes(t *testing.T) {
 	if _, err := os.Stat("/proc/self/io"); err != nil {
 		t.Skip(err)
 	}
-	before := writtenBytes(os.Getpid())
+	_, before := transferredBytes(os.Getpid())
 	must(t, os.WriteFile(os.DevNull, make([]byte, 1<<20), 0))
-	if got := writtenBytes(os.Getpid()) - before; got < 1<<20 {
-		t.Errorf("counted %d bytes, want at least 1 MiB", got)
+	if _, after := transferredBytes(os.Getpid()); after-before < 1<<20 {
+		t.Errorf("counted %d bytes, want at least 1 MiB", after-before)
 	}
 }
 
