@@ -22,8 +22,12 @@ import (
 // checkedBytes is the number of bytes before an offset that JobOutput.Check covers.
 const checkedBytes = 256
 
-// maxStreamedParts bounds a response of MethodJobOutputParts, so that a long read is authorized again now and then.
-const maxStreamedParts = 64
+const (
+	// maxStreamedParts bounds a response of MethodJobOutputParts, so that a long read is authorized again now and then.
+	maxStreamedParts = 128
+	// streamedPartBytes keeps a node's message below 512 KiB, above which a controller copies it to count its fields.
+	streamedPartBytes = 500 << 10
+)
 
 func readJobOutput(ctx context.Context, core service.Core, r *service.Request, q *viewrpc.JobOutputQuery) (*v1.JobOutput, error) {
 	outputs, file, err := findQueriedFile(ctx, core, r, q)
@@ -42,6 +46,7 @@ func streamJobOutput(ctx context.Context, core service.Core, r *service.Request,
 	var progress viewrpc.OutputProgress
 	var chunk []byte
 	for i := 0; i < maxStreamedParts && !progress.IsDone; i++ {
+		q.Limit = min(q.Limit, streamedPartBytes)
 		part, err := outputs.readPart(ctx, file, q)
 		if err != nil {
 			return err

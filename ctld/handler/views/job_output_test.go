@@ -23,7 +23,7 @@ func (c *largeFileCore) SendCommand(_ context.Context, _ string, cmd *pb.NodeCom
 }
 
 func TestStreamJobOutput_ReadsNoFasterThanTheClient(t *testing.T) {
-	for size, want := range map[int64]int{0: 1, 3 * viewrpc.MaxJobOutputBytes: 3, 1 << 40: maxStreamedParts} {
+	for size, want := range map[int64]int{0: 1, 3 * streamedPartBytes: 3, 1 << 40: maxStreamedParts} {
 		c := &largeFileCore{jobPageCore: newJobPageCore(t), size: size}
 		id, err := c.Submit(t, 1000, nil)
 		if err != nil {
