@@ -27,7 +27,7 @@ func save(t *testing.T, path, name string) {
 	t.Helper()
 	root := t.TempDir()
 	images.WriteFiles(t, root, images.Files{"name": {Data: name}})
-	must(t, Save(t.Context(), root, Config{}, Changes{}, path))
+	must(t, Save(t.Context(), root, Config{}, Changes{}, path, Options{Notify: func(string) {}}))
 }
 
 // hostileSquashfs returns an image with devices, a setuid file, foreign owners and files without
@@ -56,7 +56,9 @@ func TestSave_WritesThroughNoLinkInThePlaceOfItsFile(t *testing.T) {
 	defer output.Close()
 	must(t, os.Rename(output.Name(), dir+"/moved"))
 	must(t, os.Symlink("thesis", output.Name()))
-	must(t, writeSquashfs(t.Context(), t.TempDir(), Config{}, Changes{}, output))
+	meter := newMeter(saving, output.Name(), Options{Notify: func(string) {}})
+	defer meter.stop(nil)
+	must(t, writeSquashfs(t.Context(), t.TempDir(), Config{}, Changes{}, output, meter))
 	wantFile(t, dir, "thesis", "mine")
 }
 
@@ -74,7 +76,7 @@ func TestSave(t *testing.T) {
 	config := Config{Env: []string{"A=new", "B=two\nlines"}, WorkDir: "/work $dir", Entrypoint: []string{"/init"}}
 	must(t, CheckSave(path))
 	wantEmptyDir(t, filepath.Dir(path))
-	must(t, Save(t.Context(), root, config, Changes{}, path))
+	must(t, Save(t.Context(), root, config, Changes{}, path, Options{Notify: func(string) {}}))
 	if after := listTree(t, root); after != before {
 		t.Errorf("Save changed the root from %q to %q", before, after)
 	}
@@ -107,7 +109,7 @@ func TestSave_Errors(t *testing.T) {
 	}
 	root := t.TempDir()
 	images.WriteFiles(t, root, images.Files{"etc": {}})
-	wantContains(t, fmt.Sprint(Save(t.Context(), root, Config{}, Changes{}, dir+"/a.sqsh")), "not a directory")
+	wantContains(t, fmt.Sprint(Save(t.Context(), root, Config{}, Changes{}, dir+"/a.sqsh", Options{Notify: func(string) {}})), "not a directory")
 	wantEmptyDir(t, dir)
 }
 
@@ -169,10 +171,10 @@ func TestWrittenBytes(t *testing.T) {
 	if _, err := os.Stat("/proc/self/io"); err != nil {
 		t.Skip(err)
 	}
-	before := writtenBytes(os.Getpid())
+	_, before := transferredBytes(os.Getpid())
 	must(t, os.WriteFile(os.DevNull, make([]byte, 1<<20), 0))
-	if got := writtenBytes(os.Getpid()) - before; got < 1<<20 {
-		t.Errorf("counted %d bytes, want at least 1 MiB", got)
+	if _, after := transferredBytes(os.Getpid()); after-before < 1<<20 {
+		t.Errorf("counted %d bytes, want at least 1 MiB", after-before)
 	}
 }
 
@@ -185,5 +187,17 @@ func TestScanTool_ToolLeavesChild(t *testing.T) {
 	})
 	if err != nil || got != "done" {
 		t.Errorf("got %q, %v, want the output and no error", got, err)
+	}
+}
+
+func TestSurveyFiles_CountsWhatIsSaved(t *testing.T) {
+	root := t.TempDir()
+	must(t, os.Mkdir(filepath.Join(root, "omitted"), 0o700))
+	for name, text := range map[string]string{"a": "12", "b": "34", "c": "567", "omitted/d": "89", "e": "01", "f": "", "g": "", "h": ""} {
+		must(t, os.WriteFile(filepath.Join(root, name), []byte(text), 0o600))
+	}
+	must(t, os.Link(filepath.Join(root, "a"), filepath.Join(root, "link")))
+	if got, want := surveyFiles(t.Context(), root, []string{"omitted", "e"}), (fileSurvey{bytes: 7, mostOfOneSize: 2}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
