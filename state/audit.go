@@ -225,28 +225,41 @@ func (a *auditor) addConfiguration(out *accounting.Audit, updated Configuration)
 	p := accounting.AuditPart{Kind: accounting.AuditConfiguration}
 	p.SetObjects("cluster file", 1)
 	p.AddChange("Serial", auditfields.FormatUint(a.config.Serial), auditfields.FormatUint(updated.Serial))
-	old := auditfields.Config(a.config.Source)
-	current := auditfields.Config(updated.Source)
-	var added []auditfields.Field
-	for _, f := range current {
-		if at := slices.Index(old, f); at >= 0 {
-			old = slices.Delete(old, at, at+1)
-		} else {
-			added = append(added, f)
-		}
+	old, current := auditfields.Config(a.config.Source), auditfields.Config(updated.Source)
+	removed, added := withoutFields(old, current), withoutFields(current, old)
+	values := map[string][]string{} // of added, by name
+	for _, f := range added {
+		values[f.Name] = append(values[f.Name], f.Value)
 	}
-	for _, f := range old {
+	replaced := map[string]int{}
+	for _, f := range removed {
 		after := ""
-		if at := slices.IndexFunc(added, func(c auditfields.Field) bool { return c.Name == f.Name }); at >= 0 {
-			after = added[at].Value
-			added = slices.Delete(added, at, at+1)
+		if n := replaced[f.Name]; n < len(values[f.Name]) {
+			after = values[f.Name][n]
+			replaced[f.Name]++
 		}
 		p.AddChange(f.Name, f.Value, after)
 	}
 	for _, f := range added {
-		p.AddChange(f.Name, "", f.Value)
+		if replaced[f.Name]--; replaced[f.Name] < 0 {
+			p.AddChange(f.Name, "", f.Value)
+		}
 	}
 	out.Add(p)
+}
+
+// withoutFields returns list without the first occurrences of the fields in others, as many of each as that has.
+func withoutFields(list, others []auditfields.Field) (rest []auditfields.Field) {
+	counts := make(map[auditfields.Field]int, len(others))
+	for _, f := range others {
+		counts[f]++
+	}
+	for _, f := range list {
+		if counts[f]--; counts[f] < 0 {
+			rest = append(rest, f)
+		}
+	}
+	return rest
 }
 
 // addRegistry adds the changes to each registry record named in changes.
