@@ -58,7 +58,7 @@ type permitKey struct{}
 
 // Enter blocks until caller has a free slot or ctx is done. It returns the context to pass to
 // Yield, and a function that the caller must call when the request is done. A write waits only
-// briefly and then fails with api.ErrBusy, because its client gets no keepalives.
+// briefly and then fails with api.ErrBusy, because its client can retry it with the same ID.
 func (g *CPUGate) Enter(ctx context.Context, caller *api.Caller, isWrite bool) (_ context.Context, leave func(), _ error) {
 	p := &permit{semaphores: []*semaphore{g.register(party{uid: caller.UID}, g.slots)}}
 	if delegate := delegateOf(caller); delegate != "" {

@@ -1,6 +1,8 @@
 package format
 
 import (
+	"bytes"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -123,7 +125,7 @@ func TestOrderAndArrays(t *testing.T) {
 		}
 		return strings.Join(s, " ")
 	}
-	if got := ids(SplitArrays([]*api.JobRecord{runningJob(), rest})); got != "7_3 7_1 7_2 7_5" {
+	if got := ids(splitArrays([]*api.JobRecord{runningJob(), rest})); got != "7_3 7_1 7_2 7_5" {
 		t.Errorf("split: %s", got)
 	}
 	joined := JoinArrays([]*api.JobRecord{runningJob(), rest, &single})
@@ -139,7 +141,7 @@ func TestOrderAndArrays(t *testing.T) {
 			t.Fatal(err)
 		}
 		jobs := []*api.JobRecord{runningJob(), heldJob()}
-		o.Sort(jobs, testContext(t))
+		sortJobs(o, jobs, testContext(t))
 		if got := ids(jobs); got != want {
 			t.Errorf("-S %s: %s, want %s", order, got, want)
 		}
@@ -148,7 +150,7 @@ func TestOrderAndArrays(t *testing.T) {
 	later.ID++
 	jobs := []*api.JobRecord{heldJob(), later}
 	if o, _ := ParseJobOrder(""); o != nil {
-		o.Sort(jobs, testContext(t))
+		sortJobs(o, jobs, testContext(t))
 	}
 	if got := ids(jobs); got != "62 61" {
 		t.Errorf("equal held jobs: got %s, want 62 61", got)
@@ -424,7 +426,26 @@ func TestPendingTasks_LongList(t *testing.T) {
 		t.Errorf("default length: got %q", got)
 	}
 	held := &api.JobRecord{State: job.Pending, Array: api.JobArray{JobID: 7, Task: 3}}
-	if got := len(SplitArrays(JoinArrays([]*api.JobRecord{r, held}))); got != tasks.Len()+1 {
+	if got := len(splitArrays(JoinArrays([]*api.JobRecord{r, held}))); got != tasks.Len()+1 {
 		t.Errorf("joined and split: got %d tasks, want %d", got, tasks.Len()+1)
 	}
+}
+
+// sortJobs sorts jobs by their keys in place, and keeps the order of equal ones.
+func sortJobs(o *Order, jobs []*api.JobRecord, x *Context) {
+	keys := make(map[*api.JobRecord][]byte, len(jobs))
+	for _, r := range jobs {
+		keys[r] = o.AppendKey(nil, x, r)
+	}
+	slices.SortStableFunc(jobs, func(a, b *api.JobRecord) int { return bytes.Compare(keys[a], keys[b]) })
+}
+
+// splitArrays returns the results of PendingTaskRecords for all jobs.
+func splitArrays(jobs []*api.JobRecord) (out []*api.JobRecord) {
+	for _, r := range jobs {
+		for task := range PendingTaskRecords(r) {
+			out = append(out, new(*task))
+		}
+	}
+	return out
 }

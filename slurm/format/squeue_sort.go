@@ -1,7 +1,6 @@
 package format
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
 	"iter"
@@ -101,15 +100,6 @@ func reverseKey(key []byte) {
 	for i := range key {
 		key[i] = ^key[i]
 	}
-}
-
-// Sort sorts jobs in place, and keeps the order of equal ones.
-func (o *Order) Sort(jobs []*api.JobRecord, x *Context) {
-	keys := make(map[*api.JobRecord][]byte, len(jobs))
-	for _, r := range jobs {
-		keys[r] = o.AppendKey(nil, x, r)
-	}
-	slices.SortStableFunc(jobs, func(a, b *api.JobRecord) int { return bytes.Compare(keys[a], keys[b]) })
 }
 
 // noStart sorts after every start time.
@@ -266,16 +256,6 @@ func PendingTaskRecords(r *api.JobRecord) iter.Seq[*api.JobRecord] {
 			}
 		}
 	}
-}
-
-// SplitArrays returns the results of PendingTaskRecords for all jobs.
-func SplitArrays(jobs []*api.JobRecord) (out []*api.JobRecord) {
-	for _, r := range jobs {
-		for task := range PendingTaskRecords(r) {
-			out = append(out, new(*task))
-		}
-	}
-	return out
 }
 
 // JoinArrays merges pending array tasks that have their own record, because they were updated or

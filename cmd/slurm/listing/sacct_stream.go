@@ -3,7 +3,6 @@ package listing
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"os"
 	"os/signal"
 	"strconv"
@@ -12,7 +11,6 @@ import (
 
 	"muster/api"
 	"muster/cmd/slurm/cli"
-	"muster/slurm"
 	"muster/slurm/dataparser"
 	"muster/slurm/format"
 )
@@ -49,33 +47,11 @@ func (o *sacctOptions) list(in *cli.Invocation) int {
 				printJob(&list.Jobs[i])
 				continue
 			}
-			for task := range pendingTaskRecords(&list.Jobs[i]) {
+			for task := range format.PendingTaskRecords(&list.Jobs[i]) {
 				printJob(task)
 			}
 		}
 	})
-}
-
-// pendingTaskRecords yields a record for each pending task that r stands for, or else r itself. A record is valid until
-// the next, because an array may have a million tasks.
-func pendingTaskRecords(r *api.JobRecord) iter.Seq[*api.JobRecord] {
-	return func(yield func(*api.JobRecord) bool) {
-		tasks := slurm.PendingTaskSet(&r.Array)
-		if tasks == nil {
-			yield(r)
-			return
-		}
-		split := *r
-		split.Array.Pending = ""
-		split.Array.AllPending = nil
-		for task := range tasks.All {
-			split.Array.Task = uint32(task)
-			if !yield(&split) {
-				return
-			}
-			split.Times.Planned, split.SchedNodes = 0, "" // the plan is that of the next task
-		}
-	}
 }
 
 // printDocument prints the jobs as JSON or YAML. After a failure the document is invalid, so that no program mistakes a
