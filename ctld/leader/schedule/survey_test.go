@@ -95,7 +95,9 @@ func (c *longQueueCluster) finish(id job.ID) {
 }
 
 func (c *longQueueCluster) cancel(id job.ID) {
-	c.change(func() { c.core.MustApply(c.t, &state.Terminate{Targets: []state.Target{{Job: id}}, FinalState: job.Cancelled}) })
+	c.change(func() {
+		c.core.MustApply(c.t, &state.Terminate{Targets: []state.Target{{Job: id}}, FinalState: job.Cancelled})
+	})
 }
 
 func (c *longQueueCluster) expect(within time.Duration, want job.State, ids ...job.ID) {
