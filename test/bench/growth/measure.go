@@ -22,7 +22,7 @@ const (
 	// rootPrefix marks a script that runs as root.
 	rootPrefix = "root: "
 	// scriptTimeout ends a row that hangs, so that the others are still measured.
-	scriptTimeout = 10 * time.Minute
+	scriptTimeout = 20 * time.Minute
 )
 
 // cost is what one command has used.
