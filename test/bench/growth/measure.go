@@ -27,7 +27,7 @@ const (
 
 // cost is what one command has used.
 type cost struct {
-	cpu          time.Duration // of the command and all daemons
+	cpu          time.Duration // of the command, all daemons, and their helpers and jobs that have ended
 	elapsed      time.Duration
 	commandMB    float64 // peak memory of its largest process
 	controllerMB float64 // peak memory of the largest controller meanwhile
@@ -144,7 +144,7 @@ func waitUntilQuiet(running []daemons.Daemon) {
 
 func totalCPU(running []daemons.Daemon) (total time.Duration) {
 	for _, d := range running {
-		total += d.CPUTime()
+		total += d.CPUTime() + d.ChildrenCPUTime()
 	}
 	return total
 }

@@ -3,6 +3,7 @@
 package daemons
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -78,6 +79,19 @@ func (d Daemon) CPUTime() time.Duration {
 		return 0
 	}
 	return time.Duration(t.Nano())
+}
+
+// ChildrenCPUTime returns the CPU time of the children that the process has waited for, or 0 if it has exited.
+func (d Daemon) ChildrenCPUTime() time.Duration {
+	const tick = 10 * time.Millisecond
+	text, err := os.ReadFile("/proc/" + strconv.Itoa(d.PID) + "/stat")
+	if err != nil {
+		return 0
+	}
+	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:])) // they begin with field 3 of proc_pid_stat(5)
+	user, _ := strconv.Atoi(fields[16-3])
+	system, _ := strconv.Atoi(fields[17-3])
+	return time.Duration(user+system) * tick
 }
 
 // ResidentMB returns the resident set size of the process in MiB, or 0 if it has exited.
