@@ -15,7 +15,7 @@ import (
 
 	"muster/ctld"
 	"muster/ctld/flowcontrol"
-	"muster/internal/gctune"
+	"muster/internal/gctune/serverheap"
 	"muster/internal/logbuf"
 	"muster/internal/luaproc"
 )
@@ -103,7 +103,7 @@ func ctldCommand() *cli.Command {
 // runCtld completes cfg from cluster.toml, drops privileges and runs the controller until ctx is
 // canceled.
 func runCtld(ctx context.Context, cfg ctld.Config) error {
-	pacer := gctune.StartPacer(flowcontrol.BaseCapacity)
+	pacer := serverheap.StartPacer(flowcontrol.BaseCapacity)
 	cfg.Restoring = func() (done func()) { return pacer.Override(restoreGCPercent) }
 	cfg.Lines = logbuf.New(os.Stderr)
 	cfg.Log = cfg.Lines.Logger(cfg.Level)
@@ -140,7 +140,7 @@ func runCtld(ctx context.Context, cfg ctld.Config) error {
 
 	// These goroutines run until the process exits.
 	go profileOnSignal(ctx, cfg.Data, cfg.Log)
-	go gctune.ReleaseWhenIdle(ctx, releaseInterval)
+	go serverheap.ReleaseWhenIdle(ctx, releaseInterval)
 	go warnOnHangup(ctx, cfg.Log)
 	return ctld.Run(ctx, cfg)
 }

@@ -19,7 +19,7 @@ import (
 	"muster/internal/version"
 )
 
-// Defaults of GOGC. A controller otherwise uses at most 100 (see gctune.Pacer), because its heap can be large.
+// Defaults of GOGC. A controller otherwise uses at most 100 (see serverheap.Pacer), because its heap can be large.
 const (
 	nodedGCPercent   = 400 // the live heap is a few MB
 	gatewayGCPercent = 50  // the buffers of open streams stay live

@@ -1,10 +1,12 @@
-package gctune
+package serverheap
 
 import (
 	"os"
 	"runtime"
 	"runtime/debug"
 	"sync"
+
+	"muster/internal/gctune"
 )
 
 // Pacer keeps the garbage collector from doubling the memory that clients make a server hold. With GOGC=100,
@@ -45,12 +47,12 @@ func percentFor(live, budget uint64) int {
 	return int(100 * max(budget/2, live-min(live, budget)) / live)
 }
 
-// Override is like SetPercent, and suspends the Pacer until restore is called.
+// Override is like gctune.SetPercent, and suspends the Pacer until restore is called.
 func (p *Pacer) Override(percent int) (restore func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.overrides++
-	previous := SetPercent(percent)
+	previous := gctune.SetPercent(percent)
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
