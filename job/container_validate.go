@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // Limits of container options.
@@ -113,12 +114,14 @@ func (c *Container) Validate() error {
 }
 
 // imageParts splits a reference into its scheme, the rest and its digest. It matches any text.
-var imageParts = regexp.MustCompile(`(?s)^([a-z][a-z-]*://)?(.*?)(@sha\d+:[^@/#]*)?$`)
+var imageParts = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?s)^([a-z][a-z-]*://)?(.*?)(@sha\d+:[^@/#]*)?$`)
+})
 
 // RedactImagePassword reports whether image has the unsupported form [SCHEME://]USER:PASSWORD@REGISTRY...,
 // and returns it with the password hidden. A path has no password.
 func RedactImagePassword(image string) (redacted string, found bool) {
-	parts := imageParts.FindStringSubmatch(image)
+	parts := imageParts().FindStringSubmatch(image)
 	scheme, rest, digest := parts[1], parts[2], parts[3]
 	colon := strings.IndexByte(rest, ':')
 	at := strings.LastIndexByte(rest, '@')

@@ -37,11 +37,16 @@ const (
 )
 
 // complaintWords are matched against the lowercase words of a line, which have a space on either side.
-var complaintWords = strings.Split("error|exception| fatal| panic| critical| fail| cannot | can t | can not | could not | couldn t | unable |"+
-	" not found | no such | not exist| doesn t | invalid | illegal | denied | refused | missing | unknown | unrecogni| undefined | unexpected|"+
-	" unsupported | not supported | not allowed | not permitted | not installed | not enough | insufficient | too many | too large | too long | slurm script line | too small |"+
-	" exceed| out of memory | out of range | out of bounds | no space | must | mismatch| incompatible | corrupt| truncated | bad | nan | diverg|"+
-	" not converge| timed out | abort| died | killed | assertion | unbound | fault | violation | stopping | double free | already in use | attempt to | overflow ", "|")
+var complaintWords = []string{
+	"error", "exception", " fatal", " panic", " critical", " fail", " cannot ", " can t ", " can not ", " could not ", " couldn t ",
+	" unable ", " not found ", " no such ", " not exist", " doesn t ", " invalid ", " illegal ", " denied ", " refused ",
+	" missing ", " unknown ", " unrecogni", " undefined ", " unexpected", " unsupported ", " not supported ", " not allowed ",
+	" not permitted ", " not installed ", " not enough ", " insufficient ", " too many ", " too large ", " too long ",
+	" slurm script line ", " too small ", " exceed", " out of memory ", " out of range ", " out of bounds ", " no space ", " must ",
+	" mismatch", " incompatible ", " corrupt", " truncated ", " bad ", " nan ", " diverg", " not converge", " timed out ", " abort",
+	" died ", " killed ", " assertion ", " unbound ", " fault ", " violation ", " stopping ", " double free ", " already in use ",
+	" attempt to ", " overflow ",
+}
 
 func toneOf(l *line, text string) tone {
 	g := grammar()
