@@ -1,7 +1,6 @@
 package api
 
 import (
-	"crypto/x509"
 	"time"
 
 	"muster/job"
@@ -32,14 +31,6 @@ type Expiry struct {
 type Validity struct {
 	From  job.Time `wire:"1"`
 	Until job.Time `wire:"2"`
-}
-
-// ValidityOf returns the validity of a certificate, or the zero value for nil.
-func ValidityOf(c *x509.Certificate) Validity {
-	if c == nil {
-		return Validity{}
-	}
-	return Validity{From: job.NewTime(c.NotBefore), Until: job.NewTime(c.NotAfter)}
 }
 
 // IsRenewalDue reports whether at most a sixth of the period, and at most 90 days, remain. ACME clients

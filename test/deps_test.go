@@ -295,7 +295,7 @@ func TestCommandsAvoidHeavyImports(t *testing.T) {
 	seen := 0
 	packages.Visit(pkgs, func(p *packages.Package) bool {
 		seen++
-		for _, heavy := range []string{"google.golang.org/...", "net/http/...", "github.com/...", "crypto/tls/...", "time/tzdata"} {
+		for _, heavy := range []string{"google.golang.org/...", "net", "github.com/...", "crypto/x509", "runtime/metrics", "time/tzdata"} {
 			if within(heavy, p.PkgPath) {
 				t.Errorf("muster-cmds depends on %s", p.PkgPath)
 			}

@@ -34,8 +34,8 @@ func (p *problems) checkCertificates(dir string, now time.Time) {
 		p.addError(CheckCertificates, renewFix, "cannot read the certificate: %v", err)
 	case now.Before(cert.NotBefore):
 		p.addError(CheckCertificates, "Set this host's clock, which is probably behind.", "the certificate in %s is not valid before %s", dir, cert.NotBefore.Format(time.RFC3339))
-	case api.ValidityOf(cert).IsRenewalDue(job.NewTime(now)):
-		*p = append(*p, DescribeExpiry(api.Expiry{Kind: api.ExpiryHost, Validity: api.ValidityOf(cert)}, now))
+	case identity.ValidityOf(cert).IsRenewalDue(job.NewTime(now)):
+		*p = append(*p, DescribeExpiry(api.Expiry{Kind: api.ExpiryHost, Validity: identity.ValidityOf(cert)}, now))
 	}
 }
 

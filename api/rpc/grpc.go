@@ -201,7 +201,7 @@ func (listenerCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials
 	}
 	common := credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}
 	cert := t.ConnectionState().PeerCertificates[0]
-	return conn, authInfo{CommonAuthInfo: common, peer: remote, issued: identity.IssuedAt(cert), validity: api.ValidityOf(cert), self: inbound.self}, nil
+	return conn, authInfo{CommonAuthInfo: common, peer: remote, issued: identity.IssuedAt(cert), validity: identity.ValidityOf(cert), self: inbound.self}, nil
 }
 
 // ClientHandshake implements credentials.TransportCredentials. It always fails, since these

@@ -140,7 +140,7 @@ func (l *link) receiveRoutes(ctx context.Context, turn int, onUpdate func()) err
 	defer cancel()
 	watchdog := time.AfterFunc(silenceTimeout, cancel)
 	defer watchdog.Stop()
-	request := &api.RouteRequest{Certificate: api.ValidityOf(l.https.Site())}
+	request := &api.RouteRequest{Certificate: identity.ValidityOf(l.https.Site())}
 	stream, err := l.call(ctx, turn, api.MethodWatchRoutes.NewCall(request))
 	if err != nil {
 		return err
@@ -171,7 +171,7 @@ func (l *link) receiveRoutes(ctx context.Context, turn int, onUpdate func()) err
 		isFirst = false
 		update = new(api.RouteUpdate)
 		onUpdate()
-		if api.ValidityOf(l.https.Site()) != request.Certificate {
+		if identity.ValidityOf(l.https.Site()) != request.Certificate {
 			return nil
 		}
 	}

@@ -3,7 +3,6 @@ package control
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"strings"
 
 	"muster/api"
@@ -417,7 +416,7 @@ func ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 	}
 	if service == accountingService {
 		for i, ctl := range reply.Controllers {
-			reply.Controllers[i].Name, _, _ = net.SplitHostPort(ctl.Address)
+			reply.Controllers[i].Name = hostOf(ctl.Address)
 		}
 	}
 	if o.json || o.yaml {
@@ -476,4 +475,10 @@ func showCompleting(in *cli.Invocation) int {
 		return in.ReportRPCError("slurm_load_jobs", err)
 	}
 	return 0
+}
+
+// hostOf returns the host of HOST:PORT. Linking package net would slow the start of every command.
+func hostOf(address string) string {
+	host, _, _ := strings.CutLast(address, ":")
+	return strings.Trim(host, "[]")
 }

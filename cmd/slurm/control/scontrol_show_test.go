@@ -13,3 +13,11 @@ func TestShowJobs_FetchesSharesOnlyToPrintThem(t *testing.T) {
 		}
 	}
 }
+
+func TestHostOf_DropsPortAndBrackets(t *testing.T) {
+	for address, want := range map[string]string{"c1:6817": "c1", "10.0.0.1:6817": "10.0.0.1", "[fd00::1]:6817": "fd00::1", "": ""} {
+		if got := hostOf(address); got != want {
+			t.Errorf("hostOf(%q) = %q, want %q", address, got, want)
+		}
+	}
+}

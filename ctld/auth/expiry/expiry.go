@@ -54,10 +54,10 @@ func (t *Tracker) Track(kind api.ExpiryKind, host string, validity api.Validity)
 func (t *Tracker) List(trust *state.Trust, now job.Time) []api.Expiry {
 	self := t.id.Name
 	list := append(listTokens(trust.Under(t.id.AuthorityID()).Tokens, self, now),
-		api.Expiry{Kind: api.ExpiryCA, Host: self, Validity: api.ValidityOf(t.id.CA())},
-		api.Expiry{Kind: api.ExpiryHost, Host: self, Validity: api.ValidityOf(t.id.Certificate().Leaf)})
+		api.Expiry{Kind: api.ExpiryCA, Host: self, Validity: identity.ValidityOf(t.id.CA())},
+		api.Expiry{Kind: api.ExpiryHost, Host: self, Validity: identity.ValidityOf(t.id.Certificate().Leaf)})
 	if t.web != nil {
-		list = append(list, api.Expiry{Kind: api.ExpiryWeb, Host: self, Validity: api.ValidityOf(t.web.Site())})
+		list = append(list, api.Expiry{Kind: api.ExpiryWeb, Host: self, Validity: identity.ValidityOf(t.web.Site())})
 	}
 	t.mu.Lock()
 	for e := range t.connected {
