@@ -11,20 +11,20 @@ import (
 func TestClient_OnlyQueriesAtATerminalAndCallsOutsideJobsTimeOut(t *testing.T) {
 	tests := []struct {
 		name   string
-		client Client
+		client *Client
 		method AnyMethod
 		want   time.Duration
 	}{
-		{"query", Client{}, MethodJobs, ReadTimeout},
-		{"submission", Client{}, MethodSubmit, writeTimeout},
-		{"wait", Client{}, MethodWaitJob, noTimeout},
-		{"wait with MUSTER_TIMEOUT", Client{timeout: time.Second}, MethodWaitJob, time.Second},
-		{"lookup of a waiting command", Client{isWaiting: true, inJob: true, atTerminal: true}, MethodJobs, noTimeout},
-		{"sstat", Client{isQuery: true}, MethodStep, ReadTimeout},
-		{"query in a script", Client{inJob: true}, MethodJobs, noTimeout},
-		{"submission in a script", Client{inJob: true}, MethodSubmit, noTimeout},
-		{"script with MUSTER_TIMEOUT", Client{inJob: true, timeout: time.Second}, MethodSubmit, time.Second},
-		{"query in the shell of a job", Client{inJob: true, atTerminal: true}, MethodJobs, ReadTimeout},
+		{"query", &Client{}, MethodJobs, ReadTimeout},
+		{"submission", &Client{}, MethodSubmit, writeTimeout},
+		{"wait", &Client{}, MethodWaitJob, noTimeout},
+		{"wait with MUSTER_TIMEOUT", &Client{timeout: time.Second}, MethodWaitJob, time.Second},
+		{"lookup of a waiting command", &Client{isWaiting: true, inJob: true, atTerminal: true}, MethodJobs, noTimeout},
+		{"sstat", &Client{isQuery: true}, MethodStep, ReadTimeout},
+		{"query in a script", &Client{inJob: true}, MethodJobs, noTimeout},
+		{"submission in a script", &Client{inJob: true}, MethodSubmit, noTimeout},
+		{"script with MUSTER_TIMEOUT", &Client{inJob: true, timeout: time.Second}, MethodSubmit, time.Second},
+		{"query in the shell of a job", &Client{inJob: true, atTerminal: true}, MethodJobs, ReadTimeout},
 	}
 	for _, tt := range tests {
 		if got := tt.client.timeoutFor(tt.method.Info()); got != tt.want {
