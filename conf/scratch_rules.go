@@ -1,7 +1,7 @@
 package conf
 
 import (
-	"sync/atomic"
+	"strings"
 	"time"
 
 	"muster/conf/settings"
@@ -23,13 +23,18 @@ type ScratchRules struct {
 }
 
 // ScratchRulesOf returns the rules of a cluster at a version. From version 2 on, omitted keys have other values than those that
-// are stored. Only the text of the file tells an omitted key from one that states such a value, so this reads it.
+// are stored. Only the text of the file tells an omitted key from one that states such a value, so this parses it.
 func ScratchRulesOf(c *settings.Cluster, v version.Cluster) *ScratchRules {
 	rules := &ScratchRules{Scratch: c.Scratch}
 	if v < 2 {
 		return rules
 	}
-	stated := statedScratchKeys(c.Source)
+	var stated map[string]any
+	// Parsing thousands of node tables takes a second, and most files have neither key. A backslash could escape one.
+	if strings.Contains(c.Source, "private") || strings.Contains(c.Source, "keep_unsaved") || strings.Contains(c.Source, `\`) {
+		values, _ := Values(c.Source) // the cluster has accepted the text
+		stated, _ = values["scratch"].(map[string]any)
+	}
 	rules.KeepLeftovers = uint32(job.LeftoverRetention / time.Second)
 	if stated["private"] == nil && len(rules.Private) == 0 {
 		rules.Private = job.DefaultPrivateDirs()
@@ -39,24 +44,4 @@ func ScratchRulesOf(c *settings.Cluster, v version.Cluster) *ScratchRules {
 		rules.KeepUnsaved = uint32(keepUnsaved / time.Second)
 	}
 	return rules
-}
-
-// scratchTable is the [scratch] table of a cluster file.
-type scratchTable struct {
-	source string
-	keys   map[string]any
-}
-
-// lastScratchTable saves launches and queries from parsing the cluster file, which takes a second if it is large.
-var lastScratchTable atomic.Pointer[scratchTable]
-
-func statedScratchKeys(source string) map[string]any {
-	table := lastScratchTable.Load()
-	if table == nil || table.source != source {
-		values, _ := Values(source) // the cluster has accepted the text
-		table = &scratchTable{source: source}
-		table.keys, _ = values["scratch"].(map[string]any)
-		lastScratchTable.Store(table)
-	}
-	return table.keys
 }

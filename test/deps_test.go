@@ -90,7 +90,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/hashicorp/raft-boltdb":        "ctld/store ctld/store/wal",
 		"github.com/hashicorp/go-hclog":           "ctld ctld/store",
 		"go.etcd.io/bbolt":                        "ctld/store accounting/ledger internal/boltfile",
-		"github.com/BurntSushi/toml":              "conf test/install/docs test/install/kubernetes",
+		"github.com/BurntSushi/toml":              "conf test/bench/growth test/install/docs test/install/kubernetes",
 		"go.yaml.in/yaml":                         "slurm/migrate slurm/submitfilter test/install/kubernetes",
 		"github.com/urfave/cli":                   "cmd/muster/... cmd/musterd internal/manpage/climan test/baselines",
 		"github.com/golang-jwt/jwt":               "api/identity",

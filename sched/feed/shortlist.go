@@ -2,6 +2,7 @@ package feed
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"muster/job"
@@ -45,7 +46,7 @@ func (f *Feed) Shorten(list *view.Shortlist, surveyed *state.Snapshot) {
 			changed = append(changed, state.JobChange{ID: j.ID, Old: j})
 		}
 	}
-	for id := range list.Jobs { // sorted below
+	for _, id := range slices.Sorted(maps.Keys(list.Jobs)) {
 		if j := f.snap.Job(id); j != nil && j.State == job.Pending {
 			if _, isQueued := f.queueIndex(j); !isQueued {
 				changed = append(changed, state.JobChange{ID: id})

@@ -6,6 +6,7 @@ import (
 	"muster/api/pb"
 	"muster/conf"
 	"muster/conf/settings"
+	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -58,10 +59,25 @@ func (s *Session) leavesWarningsToNodes(j *job.Job) bool {
 	return err == nil && !bytes.Contains(script, []byte(job.CheckpointFileVariable))
 }
 
-// launchSettingsCache holds the value of pb.Launch.Settings, which all launches under one configuration share.
+// launchSettingsCache holds the value of pb.Launch.Settings and the rules for scratch space, which all launches under one
+// configuration share.
 type launchSettingsCache struct {
 	cluster *settings.Cluster
 	encoded []byte
+
+	scratch        map[version.Cluster]*conf.ScratchRules
+	scratchCluster *settings.Cluster
+}
+
+func (c *launchSettingsCache) scratchRules(cluster *settings.Cluster, v version.Cluster) *conf.ScratchRules {
+	if c.scratchCluster != cluster {
+		c.scratchCluster = cluster
+		c.scratch = map[version.Cluster]*conf.ScratchRules{}
+	}
+	if c.scratch[v] == nil {
+		c.scratch[v] = conf.ScratchRulesOf(cluster, v)
+	}
+	return c.scratch[v]
 }
 
 func (c *launchSettingsCache) get(cluster *settings.Cluster) []byte {
@@ -109,7 +125,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		l.CheckpointSignal = toWarningSignal(j.Request.Recovery.CheckpointSignal)
 		l.EndsWrappers = l.Submission != nil && s.leavesWarningsToNodes(j)
 	}
-	c := conf.ScratchRulesOf(snap.Cluster(), rules)
+	c := s.d.launchSettings.scratchRules(snap.Cluster(), rules)
 	private := c.Private
 	if n.Scratch == "" && rules < 2 {
 		private = nil
