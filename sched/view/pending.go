@@ -40,6 +40,13 @@ type JobInfo struct {
 
 	begin job.Time
 	holds []job.PendingReason // Holds after the begin time, if time alone will not lift them
+	early *earlyHolds         // nil unless the job was submitted with a begin time
+}
+
+// earlyHolds is the result of Holds until a job's begin time.
+type earlyHolds struct {
+	until   job.Time
+	reasons []job.PendingReason
 }
 
 // JobSummary holds the fields of a record that every cycle reads.
@@ -95,6 +102,9 @@ func NewJobInfo(j *job.Job, subject *limits.Subject) JobInfo {
 	if info.Summary.ReadyAt == Never {
 		info.holds = slices.Clip(holds(j, Never))
 	}
+	if begin := j.Begin(); begin > j.Times.Submit {
+		info.early = &earlyHolds{until: begin, reasons: slices.Clip(holds(j, begin-1))}
+	}
 	return info
 }
 
@@ -118,6 +128,9 @@ func (p *PendingJob) Holds(now job.Time) []job.PendingReason {
 	}
 	if p.Info.holds != nil && p.Info.begin <= now {
 		return p.Info.holds
+	}
+	if early := p.Info.early; early != nil && now < early.until {
+		return early.reasons
 	}
 	return holds(p.Job, now)
 }
