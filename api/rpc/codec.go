@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"bytes"
 	"fmt"
 
 	"google.golang.org/grpc/encoding"
@@ -35,13 +36,41 @@ func (c serverCodec) Marshal(v any) (mem.BufferSlice, error) {
 
 // Unmarshal implements encoding.CodecV2.
 func (c serverCodec) Unmarshal(data mem.BufferSlice, v any) error {
-	switch v.(type) {
+	switch m := v.(type) {
+	case *pb.StepStreamRequest:
+		if input, ok := bareInput(data); ok {
+			*m = pb.StepStreamRequest{Input: input}
+			return nil
+		}
 	case *pb.FromNode, *pb.CallBatch:
 		if data.Len() > 2*maxFields && countFields(data.Materialize(), v.(proto.Message).ProtoReflect().Descriptor()) > maxFields {
 			return fmt.Errorf("message has more than %d fields", maxFields)
 		}
 	}
 	return c.CodecV2.Unmarshal(data, v)
+}
+
+// bareInput returns the input of an encoded pb.StepStreamRequest that has no other field. It copies the input once, while
+// gRPC's codec clears two buffers and copies it into both.
+func bareInput(data mem.BufferSlice) (input []byte, ok bool) {
+	if len(data) == 0 {
+		return nil, false
+	}
+	first := data[0].ReadOnlyData()
+	field, kind, tagBytes := protowire.ConsumeTag(first)
+	if tagBytes < 0 || field != inputField || kind != protowire.BytesType {
+		return nil, false
+	}
+	size, sizeBytes := protowire.ConsumeVarint(first[tagBytes:])
+	if sizeBytes < 0 || size != uint64(data.Len()-tagBytes-sizeBytes) {
+		return nil, false
+	}
+	parts := make([][]byte, len(data))
+	for i, buf := range data {
+		parts[i] = buf.ReadOnlyData()
+	}
+	parts[0] = first[tagBytes+sizeBytes:]
+	return bytes.Join(parts, nil), true
 }
 
 // countFields counts the fields of an encoded message recursively. It stops at malformed data or

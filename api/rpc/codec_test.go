@@ -1,8 +1,10 @@
 package rpc
 
 import (
+	"slices"
 	"testing"
 
+	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 
 	"muster/api/pb"
@@ -17,6 +19,28 @@ func FuzzCountFields(f *testing.F) {
 		proto.Unmarshal(b, m) // elements decoded before an error count too
 		if n := len(m.GetHello().GetRunning()); count < min(n, maxFields) {
 			t.Errorf("%d fields counted, %d elements decoded", count, n)
+		}
+	})
+}
+
+func FuzzServerCodec_DecodesStepRequestsLikeProtobuf(f *testing.F) {
+	for _, m := range []*pb.StepStreamRequest{{}, {Input: make([]byte, 300)}, {Input: []byte("input"), FenceSeq: 1}, {Start: []byte("start")}} {
+		seed, _ := proto.Marshal(m)
+		for split := range uint(5) {
+			f.Add(seed, split)
+			f.Add(seed[:len(seed)/2], split)
+			f.Add(slices.Concat(seed, seed), split)
+		}
+	}
+	f.Fuzz(func(t *testing.T, b []byte, split uint) {
+		want, got := new(pb.StepStreamRequest), new(pb.StepStreamRequest)
+		wantErr := proto.Unmarshal(b, want)
+		split = min(split, uint(len(b)))
+		b = slices.Clone(b)
+		err := newServerCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(b[:split]), mem.SliceBuffer(b[split:])}, got)
+		clear(b) // gRPC reuses its buffers
+		if (err == nil) != (wantErr == nil) || err == nil && !proto.Equal(got, want) {
+			t.Errorf("got %v and error %v, want %v and error %v", got, err, want, wantErr)
 		}
 	})
 }

@@ -119,7 +119,7 @@ func (t Transport) dial(addr string, config *tls.Config, opts ...grpc.DialOption
 			}
 			return t.Network.Dial(ctx, addr)
 		}),
-		grpc.WithTransportCredentials(revocableCredentials{confirmedCredentials{credentials.NewTLS(config), rejections, t.Identity.Certificate().Leaf}, t.Identity}),
+		grpc.WithTransportCredentials(revocableCredentials{confirmedCredentials{coalescingCredentials{credentials.NewTLS(config)}, rejections, t.Identity.Certificate().Leaf}, t.Identity}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessageSize), grpc.MaxCallSendMsgSize(maxMessageSize)),
 		grpc.WithStaticStreamWindowSize(clientStreamWindow),
 		grpc.WithStaticConnWindowSize(clientConnWindow),

@@ -34,5 +34,6 @@ func (t Transport) ListenNode(addr string, log *slog.Logger) (*Listener, error) 
 
 // DialNode returns a connection to the named compute node at addr.
 func (t Transport) DialNode(name, addr string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
+	opts = append([]grpc.DialOption{grpc.WithWriteBufferSize(bulkWriteBytes)}, opts...)
 	return t.dial(addr, t.Identity.NodeClientConfig([]string{protoGRPC}, name), opts...)
 }

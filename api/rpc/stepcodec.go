@@ -11,6 +11,9 @@ import (
 	"muster/api/pb"
 )
 
+// Fields of pb.StepStreamRequest.
+const startField, inputField protowire.Number = 1, 3
+
 // ShareStepInput is an option for pb.NodeClient.Step with which a request's Start and Input are sent without a copy. They must
 // not be modified afterwards.
 func ShareStepInput() grpc.CallOption {
@@ -23,7 +26,6 @@ type sharingCodec struct{ encoding.CodecV2 }
 
 // Marshal implements encoding.CodecV2 for a *pb.StepStreamRequest.
 func (sharingCodec) Marshal(v any) (mem.BufferSlice, error) {
-	const startField, inputField protowire.Number = 1, 3
 	m := v.(*pb.StepStreamRequest)
 	field, shared := inputField, m.Input
 	if len(m.Start) > 0 {
