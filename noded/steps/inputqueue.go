@@ -2,6 +2,7 @@ package steps
 
 import (
 	"math"
+	"sort"
 	"sync"
 	"sync/atomic"
 
@@ -19,9 +20,8 @@ const inputBlockBytes = 256 << 10
 type inputQueue struct {
 	mu       sync.Mutex
 	changed  *sync.Cond
-	blocks   [][]byte // all but the last hold inputBlockBytes bytes
-	start    uint64   // offset of the first block
-	end      uint64   // offset after the last byte
+	blocks   []inputBlock
+	end      uint64 // offset after the last byte
 	eof      bool
 	readers  []uint64      // offset of each task, or detached
 	consumed uint64        // lowest reader offset, at most end
@@ -30,12 +30,28 @@ type inputQueue struct {
 	closed   bool
 }
 
+// inputBlock is a part of the input. It holds at most inputBlockBytes.
+type inputBlock struct {
+	from uint64
+	data []byte
+}
+
+func (b *inputBlock) end() uint64 { return b.from + uint64(len(b.data)) }
+
+// minKeptBytes is the size from which a message's data becomes a block without a copy. That keeps the whole message, of up to
+// api.InputWindow bytes, in memory.
+const minKeptBytes = api.InputWindow * 3 / 4
+
+// minBlockBytes is the size of the blocks that collect short messages. A message that fills one still has minKeptBytes left
+// if it is as long as srun's longest.
+const minBlockBytes = 32 << 10
+
 // detached is the reader offset of a task that accepts no input.
 const detached = math.MaxUint64
 
 // newInputQueue returns a queue for tasks that have already consumed the input up to offset from.
 func newInputQueue(tasks int, from uint64, budget *atomic.Int64) *inputQueue {
-	q := &inputQueue{start: from, end: from, consumed: from, readers: make([]uint64, tasks), budget: budget}
+	q := &inputQueue{end: from, consumed: from, readers: make([]uint64, tasks), budget: budget}
 	q.changed = sync.NewCond(&q.mu)
 	for i := range q.readers {
 		q.readers[i] = from
@@ -44,7 +60,7 @@ func newInputQueue(tasks int, from uint64, budget *atomic.Int64) *inputQueue {
 }
 
 // put appends the part of a message that is new. It blocks only if the sender exceeds its window,
-// because signals and acknowledgments arrive on the same stream.
+// because signals and acknowledgments arrive on the same stream. The caller must not modify in.Data afterwards.
 func (q *inputQueue) put(in *api.StepInput) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -54,19 +70,30 @@ func (q *inputQueue) put(in *api.StepInput) {
 	if q.closed || in.Offset > q.end { // the gap was lost with a connection and will be resent
 		return
 	}
-	for data := in.Data[min(uint64(len(in.Data)), q.end-in.Offset):]; len(data) > 0; {
-		if (q.end-q.start)%inputBlockBytes == 0 {
-			q.blocks = append(q.blocks, make([]byte, 0, inputBlockBytes))
-		}
-		last := &q.blocks[len(q.blocks)-1]
-		n := min(len(data), inputBlockBytes-len(*last))
-		*last = append(*last, data[:n]...)
-		data = data[n:]
-		q.end += uint64(n)
-	}
+	q.appendLocked(in.Data[min(uint64(len(in.Data)), q.end-in.Offset):])
 	q.eof = q.eof || in.EOF
 	q.trimLocked()
 	q.changed.Broadcast()
+}
+
+// appendLocked adds data to the blocks. The caller must hold q.mu.
+func (q *inputQueue) appendLocked(data []byte) {
+	for len(data) > 0 {
+		n := min(len(data), inputBlockBytes)
+		last := len(q.blocks) - 1
+		switch {
+		case last >= 0 && len(q.blocks[last].data) < cap(q.blocks[last].data): // so that only the last block has unused room
+			b := &q.blocks[last]
+			n = min(n, cap(b.data)-len(b.data))
+			b.data = append(b.data, data[:n]...)
+		case n >= minKeptBytes:
+			q.blocks = append(q.blocks, inputBlock{q.end, data[:n:n]})
+		default:
+			q.blocks = append(q.blocks, inputBlock{q.end, append(make([]byte, 0, max(n, minBlockBytes)), data[:n]...)})
+		}
+		data = data[n:]
+		q.end += uint64(n)
+	}
 }
 
 // capacity returns the window size plus room for the message that fills it.
@@ -90,6 +117,12 @@ func (q *inputQueue) widen() bool {
 	return q.wide
 }
 
+func (q *inputQueue) isWide() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.wide
+}
+
 // next blocks until there is input that the task has not consumed. data is nil at the end of the
 // input; ok is false once the queue is closed.
 func (q *inputQueue) next(task uint32) (data []byte, from uint64, ok bool) {
@@ -102,8 +135,8 @@ func (q *inputQueue) next(task uint32) (data []byte, from uint64, ok bool) {
 	if q.closed || from == q.end {
 		return nil, from, !q.closed
 	}
-	at := from - q.start
-	return q.blocks[at/inputBlockBytes][at%inputBlockBytes:], from, true
+	i := sort.Search(len(q.blocks), func(i int) bool { return q.blocks[i].end() > from })
+	return q.blocks[i].data[from-q.blocks[i].from:], from, true
 }
 
 // advance records that a task has consumed the input up to offset to.
@@ -124,10 +157,9 @@ func (q *inputQueue) trimLocked() {
 	for _, offset := range q.readers {
 		q.consumed = min(q.consumed, offset)
 	}
-	for len(q.blocks) > 0 && q.consumed-q.start >= inputBlockBytes {
-		q.blocks[0] = nil
+	for len(q.blocks) > 0 && q.blocks[0].from+uint64(cap(q.blocks[0].data)) <= q.consumed {
+		q.blocks[0] = inputBlock{}
 		q.blocks = q.blocks[1:]
-		q.start += inputBlockBytes
 	}
 }
 

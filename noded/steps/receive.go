@@ -2,6 +2,7 @@ package steps
 
 import (
 	"context"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -93,8 +94,15 @@ func (st *step) feedInput(ctx context.Context) {
 		}
 		st.inputConsumed.Store(consumed)
 		st.ackInput()
+		if st.input.isWide() {
+			time.Sleep(wideAckInterval)
+		}
 	}
 }
+
+// wideAckInterval is the least time between acknowledgments within a wide window. Each wakes the agent and srun, and even
+// sbcast's window of 8 MiB lasts longer than this at 2 GB/s.
+const wideAckInterval = 3 * time.Millisecond
 
 // feedInput copies the step's input to the task until the input ends or the task stops reading.
 func (t *task) feedInput(ctx context.Context) {

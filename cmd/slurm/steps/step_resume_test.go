@@ -21,15 +21,19 @@ func TestInputBuffer_KeepsUnconsumedInput(t *testing.T) {
 		}
 		in.add(piece)
 		all = append(all, piece...)
-		for len(in.data) > api.InputWindow {
-			in.drop(in.offset + uint64(r.IntN(len(in.data)+1)))
+		for in.end-in.offset > uint64(len(all)/32) { // the buffer has to grow while its data wraps around
+			in.drop(in.offset + r.Uint64N(in.end-in.offset)/8 + 1)
 		}
-		if !bytes.Equal(in.data, all[in.offset:]) {
+		var kept []byte
+		for at := in.offset; at < in.end; at = in.offset + uint64(len(kept)) {
+			kept = append(kept, in.dataAt(at)...)
+		}
+		if !bytes.Equal(kept, all[in.offset:]) {
 			t.Fatalf("after %d bytes, the buffer does not match the input from offset %d", len(all), in.offset)
 		}
 	}
-	if cap(in.backing) > 3*api.InputWindow {
-		t.Errorf("buffer capacity is %d bytes for at most %d in flight", cap(in.backing), api.InputWindow+32<<10)
+	if inFlight := len(all)/32 + 32<<10; len(in.ring) > 2*inFlight {
+		t.Errorf("buffer capacity is %d bytes for at most %d in flight", len(in.ring), inFlight)
 	}
 }
 

@@ -25,9 +25,9 @@ type inputBuffer struct {
 
 	mu         sync.Mutex  // guards the fields below
 	nodes      []nodeInput // indexed like api.Grant.Nodes
-	offset     uint64      // stream offset of data[0]
-	data       []byte      // a slice of backing
-	backing    []byte
+	offset     uint64      // stream offset of the first buffered byte
+	end        uint64      // stream offset after the last one
+	ring       []byte      // has the byte with stream offset n at n%len(ring)
 	eof        bool
 	widen      bool // the wide window was requested
 	readsAhead bool // srun buffers the wide window itself for the nodes that have not accepted it
@@ -41,40 +41,43 @@ type nodeInput struct {
 	hasEOF         bool
 }
 
-// add appends a chunk. Existing data is moved only when the end of the backing array is reached.
+// add appends a chunk.
 func (b *inputBuffer) add(chunk []byte) {
-	size := len(b.data) + len(chunk)
-	if cap(b.data) < size {
-		to := b.backing[:0]
-		if cap(to) < size+size/4 {
-			to = make([]byte, 0, max(2*size, 2*api.InputWindow))
+	if size := int(b.end-b.offset) + len(chunk); size > len(b.ring) {
+		old := inputBuffer{end: b.end, ring: b.ring}
+		b.ring = make([]byte, max(2*size, 2*api.InputWindow))
+		for b.end = b.offset; b.end < old.end; {
+			b.add(old.dataAt(b.end))
 		}
-		b.backing = append(to, b.data...)
-		b.data = b.backing
 	}
-	b.data = append(b.data, chunk...)
+	for len(chunk) > 0 {
+		n := copy(b.ring[b.end%uint64(len(b.ring)):], chunk)
+		chunk = chunk[n:]
+		b.end += uint64(n)
+	}
+}
+
+// dataAt returns the buffered bytes from a stream offset, as far as they are contiguous and fit into a message.
+func (b *inputBuffer) dataAt(from uint64) []byte {
+	if from == b.end {
+		return nil
+	}
+	data := b.ring[from%uint64(len(b.ring)):]
+	return data[:min(uint64(len(data)), b.end-from, maxInputChunk)]
 }
 
 // drop discards the data before stream offset end.
-func (b *inputBuffer) drop(end uint64) {
-	if end > b.offset {
-		b.data = b.data[end-b.offset:]
-		b.offset = end
-	}
-}
+func (b *inputBuffer) drop(end uint64) { b.offset = max(b.offset, end) }
 
-// message returns the message that sends the buffered bytes b.data[from:to] to the nodes. Once standard input has
-// ended, an empty range gives the EOF message.
+// message returns the message that sends data, which begins at a stream offset, to the nodes. Once standard input has
+// ended, empty data gives the EOF message.
 //
 // After srun has requested api.WideInputWindow, every message repeats the request, because a restarted noded is back
 // at api.InputWindow. If srun overran that, noded would stop reading the stream, which also carries the
 // acknowledgments of output, and the tasks would block.
-func (b *inputBuffer) message(from, to int) *api.StepInput {
-	return &api.StepInput{Data: b.data[from:to], Offset: b.offset + uint64(from), EOF: b.eof && from == to, Widen: b.widen}
+func (b *inputBuffer) message(from uint64, data []byte) *api.StepInput {
+	return &api.StepInput{Data: data, Offset: from, EOF: b.eof && len(data) == 0, Widen: b.widen}
 }
-
-// end returns the stream offset after the buffered data.
-func (b *inputBuffer) end() uint64 { return b.offset + uint64(len(b.data)) }
 
 // window returns how many bytes may be in flight.
 func (b *inputBuffer) window(isWide bool) uint64 {
@@ -89,7 +92,7 @@ func (b *inputBuffer) push(chunk []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.eof = len(chunk) == 0
-	consumed := b.end()
+	consumed := b.end
 	var to []api.Destination
 	for i := range b.nodes {
 		n := &b.nodes[i]
@@ -97,7 +100,7 @@ func (b *inputBuffer) push(chunk []byte) {
 			continue
 		}
 		consumed = min(consumed, n.consumed)
-		if n.sent == b.end() && n.sent-n.consumed <= b.window(n.isWide) {
+		if n.sent == b.end && n.sent-n.consumed <= b.window(n.isWide) {
 			n.sent += uint64(len(chunk))
 			n.hasEOF = b.eof
 			to = append(to, api.Destination{Node: uint32(i)})
@@ -106,7 +109,7 @@ func (b *inputBuffer) push(chunk []byte) {
 	b.drop(consumed)
 	b.add(chunk)
 	if len(to) > 0 {
-		b.send(b.message(len(b.data)-len(chunk), len(b.data)), to...)
+		b.send(b.message(b.end-uint64(len(chunk)), chunk), to...)
 	}
 }
 
@@ -122,13 +125,12 @@ func (b *inputBuffer) update(e *api.StepEvent) {
 	if e.Reconnected {
 		*n = nodeInput{consumed: n.consumed, isReading: n.isReading}
 	}
-	n.consumed = min(max(n.consumed, e.InputConsumed), b.end())
+	n.consumed = min(max(n.consumed, e.InputConsumed), b.end)
 	n.sent = max(n.sent, n.consumed)
 	n.isWide = n.isWide || e.Widened
 	n.isReading = n.isReading && !isLast
-	for n.isReading && !n.hasEOF && (n.sent < b.end() || b.eof) && n.sent-n.consumed <= b.window(n.isWide) {
-		from := int(n.sent - b.offset)
-		m := b.message(from, min(from+maxInputChunk, len(b.data)))
+	for n.isReading && !n.hasEOF && (n.sent < b.end || b.eof) && n.sent-n.consumed <= b.window(n.isWide) {
+		m := b.message(n.sent, b.dataAt(n.sent))
 		n.sent += uint64(len(m.Data))
 		n.hasEOF = m.EOF
 		b.send(m, api.Destination{Node: e.Node})
@@ -158,7 +160,7 @@ func (b *inputBuffer) isHeldUpBy(node int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	n := &b.nodes[node]
-	return n.isReading && b.end()-n.consumed > b.window(n.isWide || b.readsAhead)
+	return n.isReading && b.end-n.consumed > b.window(n.isWide || b.readsAhead)
 }
 
 // requestWideWindow asks the nodes that do not have the wide window for it.
