@@ -176,8 +176,11 @@ func (m *mounts) Teardown(ctx context.Context) error {
 	if keep == 0 {
 		return nil
 	}
-	a.TeardownNotice = m.describeStrays(m.deliver(ctx, m.isOwnOnNode))
 	filled, isEmpty, err := inspectSources(a.Dir)
+	if !isEmpty { // most jobs leave nothing
+		a.TeardownNotice = m.describeStrays(m.deliver(ctx, m.isOwnOnNode))
+		filled, isEmpty, err = inspectSources(a.Dir)
+	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("look for temporary files in %s: %w", a.Dir, err)
