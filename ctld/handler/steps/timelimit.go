@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -23,30 +24,34 @@ func updateTimeLimit(ctx context.Context, core service.Core, r *service.Request,
 	case !j.State.IsActive():
 		return nil, api.Reject(api.ErrState, api.CodeFinished)
 	}
-	found := false
+	var steps []job.StepID
 	for _, s := range j.Attempt.Steps {
-		if !s.IsActive() || !req.All && s.ID != req.Step {
-			continue
-		}
-		found = true
-		if err := updateStepLimit(ctx, core, r, req, s.ID); err != nil {
-			return nil, err
+		if s.IsActive() && (req.All || s.ID == req.Step) {
+			steps = append(steps, s.ID)
 		}
 	}
-	if !found && !req.All {
+	if len(steps) == 0 && !req.All {
 		return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
+	}
+	for len(steps) > 0 {
+		var err error
+		if steps, err = updateStepLimits(ctx, core, r, req, steps); err != nil {
+			return nil, err
+		}
 	}
 	return &api.ChangeReply{}, nil
 }
 
-// updateStepLimit changes one step's time limit and retries if it was changed concurrently. It
-// does nothing if the step has ended.
-func updateStepLimit(ctx context.Context, core service.Core, r *service.Request, req *api.StepLimitRequest, id job.StepID) error {
-	for {
-		j := core.Snapshot().Job(req.Job)
-		if j == nil {
-			return nil
-		}
+// updateStepLimits changes the time limits of those of the steps that have not ended. It returns the steps whose limit was
+// changed concurrently, which need another try.
+func updateStepLimits(ctx context.Context, core service.Core, r *service.Request, req *api.StepLimitRequest, steps []job.StepID) (conflicts []job.StepID, err error) {
+	j := core.Snapshot().Job(req.Job)
+	if j == nil {
+		return nil, nil
+	}
+	var refusal error
+	err = r.InBatches(ctx, core, len(steps), func(b *service.Batch, n int) error {
+		id := steps[n]
 		at := j.StepIndex(id)
 		if at < 0 {
 			return nil
@@ -56,17 +61,20 @@ func updateStepLimit(ctx context.Context, core service.Core, r *service.Request,
 		if err != nil {
 			return err
 		}
+		name := fmt.Sprintf("%d.%d", j.ID, id)
 		e := r.NewEnvelope(core, &state.SetStepLimit{Job: j.ID, Attempt: j.Attempt.Number, Step: id, OldLimit: was, Limit: limit})
 		// One request may change many steps, and each command needs its own ID.
-		e.RequestID = r.DerivedID(fmt.Appendf(nil, "%d.%d", j.ID, id))
-		result, err := r.Propose(ctx, core, e)
-		if err != nil || result.Code == state.AlreadyDone {
-			return err
-		}
-		if result.Code != state.Conflict {
-			return service.ResultError(result)
-		}
-	}
+		e.RequestID = r.DerivedID([]byte(name))
+		return b.Add(ctx, &service.JobTarget{Name: name}, e, func(result *state.Result) {
+			switch {
+			case result.Code == state.Conflict:
+				conflicts = append(conflicts, id)
+			case result.Code != state.AlreadyDone && refusal == nil:
+				refusal = service.ResultError(*result)
+			}
+		})
+	})
+	return conflicts, cmp.Or(refusal, err)
 }
 
 // newLimit applies the request to a step's current time limit.
