@@ -64,7 +64,7 @@ func BenchmarkSqueue10000(b *testing.B) {
 				for i := range list.Jobs {
 					jobs[i] = &list.Jobs[i]
 				}
-				order.Sort(jobs, x)
+				sortJobs(order, jobs, x)
 				var out []byte
 				for _, r := range jobs {
 					out = table.AppendRow(out, x, r)

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"testing"
@@ -60,7 +61,7 @@ func TestJobRecord_RanksPerPartition(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	order.Sort(rows, &format.Context{})
+	sortJobs(order, rows, &format.Context{})
 	var got []string
 	for _, r := range rows {
 		got = append(got, fmt.Sprint(r.ID, " ", r.Partition, " ", r.Priority))
@@ -94,4 +95,11 @@ func TestJobRecord_StartsWithReservation(t *testing.T) {
 	if got := format.StartTime(&c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll}).Jobs[0]); got != start {
 		t.Errorf("got expected start %d, want %d", got, start)
 	}
+}
+
+// sortJobs sorts jobs by their keys, as squeue does.
+func sortJobs(order *format.Order, jobs []*api.JobRecord, x *format.Context) {
+	slices.SortStableFunc(jobs, func(a, b *api.JobRecord) int {
+		return bytes.Compare(order.AppendKey(nil, x, a), order.AppendKey(nil, x, b))
+	})
 }
