@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	// timeout is how long the end of a failed step or job may be delayed. stoppedTimeout applies if all processes were
-	// stopped, because a recovery or a preemptor may be waiting.
+	// timeout is how long the end of a failed step or job may be delayed. stoppedTimeout applies if all tasks were
+	// stopped, because a recovery or a preemptor may be waiting. A stopped script is examined only after its time limit.
 	timeout        = 5 * time.Second
 	stoppedTimeout = time.Second
 	// maxHelpersPerUser counts the helpers that have not exited, which a stalled file server can delay forever.
@@ -86,7 +86,7 @@ func (e *Examiner) Examine(ctx context.Context, id job.ID, user User, processes 
 		return findings
 	}
 	limit := stoppedTimeout
-	if slices.ContainsFunc(processes, func(p Process) bool { return !p.IsStopped }) {
+	if slices.ContainsFunc(processes, func(p Process) bool { return !p.IsStopped || p.IsScript }) {
 		limit = timeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
