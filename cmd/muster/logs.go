@@ -74,8 +74,7 @@ func showLogs(c *cli.Context, jobID string) error {
 	if c.Bool("follow") {
 		client.KeepWaiting()
 	}
-	reader := &logReader{c: c, client: client, job: viewrpc.JobQuery{ID: jobID}, positions: map[string]*logPosition{}, reported: map[string]bool{}}
-	reader.parts.Do = client.Do
+	reader := newLogReader(c, client, jobID)
 	if c.Bool("list") {
 		return reader.printList()
 	}
@@ -101,6 +100,13 @@ type logReader struct {
 	current   *logPosition // of the file that was printed last, or nil
 	isMidLine bool
 	filtered  []byte // reused for each part
+}
+
+func newLogReader(c *cli.Context, client *api.Client, jobID string) *logReader {
+	return &logReader{
+		c: c, client: client, job: viewrpc.JobQuery{ID: jobID}, parts: viewrpc.OutputReader{Do: client.Do},
+		positions: map[string]*logPosition{}, reported: map[string]bool{},
+	}
 }
 
 // logPosition says how far a file has been printed.

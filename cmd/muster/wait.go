@@ -14,7 +14,6 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/api/viewrpc"
 	"muster/api/why"
 	"muster/cmd/muster/cmdline"
 	"muster/conf"
@@ -248,7 +247,7 @@ func followOutput(c *cli.Context, s api.Stage) (*followedOutput, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &followedOutput{&logReader{c: c, client: client, job: viewrpc.JobQuery{ID: formatRef(s.Job)}, positions: map[string]*logPosition{}, reported: map[string]bool{}}}, nil
+	return &followedOutput{newLogReader(c, client, formatRef(s.Job))}, nil
 }
 
 // print prints what is new. Output that cannot be read does not end the wait.
