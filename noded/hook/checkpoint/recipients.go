@@ -21,6 +21,8 @@ var bystanders = []string{
 	"mpirun", "mpiexec", "mpiexec.hydra", "hydra_pmi_proxy", "orterun", "orted", "prterun", "prted", "prte",
 	// These quit, or serve the files that the program is about to use.
 	"pt_data_worker", "rsync", "ssh", "nvidia-smi", "tensorboard", "squashfuse", "squashfuse_ll", "fuse-overlayfs", "fuse2fs",
+	// Muster's commands would pass for a Go program of the job, and so would a task until its launcher has executed it.
+	"muster", "muster-cmds", "muster-shepherd",
 }
 
 // role is what a process would do with the signal.

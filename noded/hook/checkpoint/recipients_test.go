@@ -83,6 +83,8 @@ func TestFindRecipients(t *testing.T) {
 		{"step elsewhere", "bash wait; .srun go", job.DeliveryNone, nil, nil},
 		{"no handler", "bash exit-trap wait; .srun go; python", job.DeliveryUnhandled, nil, nil},
 		{"Go program", "bash wait; .docker go", job.DeliveryGuessed, []int{2}, nil},
+		{"Muster's command", "bash wait; .muster-cmds go", job.DeliveryUnhandled, nil, nil},
+		{"task that is being launched", "bash wait; .srun go; muster-shepherd go", job.DeliveryUnhandled, nil, nil},
 		{"Go helper", "bash wait; .python; ..wandb-core go", job.DeliveryUnhandled, nil, nil},
 		{"Go beside a handler", "bash wait; .exporter go; .python handler", job.DeliveryHandled, []int{3}, nil},
 		{"Go launcher", "bash wait; .starter go; ..python", job.DeliveryUnhandled, nil, nil},

@@ -124,7 +124,9 @@ func (w *warner) sendSignal(s hook.Status, processes []procs.Details) {
 	if script == 0 && len(tasks) == 0 {
 		outcome = job.DeliveryNone
 	}
-	if outcome > progress.Outcome || found.isDelegating && !w.given.Script.isActive() && !progress.HasHeldScript {
+	// On a job's only node, an srun without tasks is just starting or ending, and nothing has been warned.
+	isWarnedElsewhere := found.isDelegating && mayHaveOtherNodes(w.attempt.Launch)
+	if outcome > progress.Outcome || isWarnedElsewhere && !w.given.Script.isActive() && !progress.HasHeldScript {
 		table, warned := newProcessTable(processes), found.steps
 		for _, p := range targets {
 			warned = append(warned, p.PID)
@@ -150,6 +152,10 @@ func (w *warner) sendSignal(s hook.Status, processes []procs.Details) {
 		w.signal(s, sig, targets, found.shells)
 	}
 	w.save()
+}
+
+func mayHaveOtherNodes(l *pb.Launch) bool {
+	return len(l.Nodes) != 1 || l.NodeList != nil || len(l.GetInfo().GetHet()) > 0
 }
 
 // choose returns the processes to signal, and what that amounts to.
