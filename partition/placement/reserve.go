@@ -1,5 +1,7 @@
 package placement
 
+import "math"
+
 // With gpu_node_reserves, jobs with and without GPUs leave each other room on a node. Each idle GPU keeps the least
 // with which a job that names only GPUs starts, and the default shares of the GPUs leave room for a small job.
 
@@ -107,6 +109,21 @@ func (req *Requirements) LeavesReserve(h *Host, free *Resources, share *NodeShar
 	}
 	return leaves(int64(share.Cores), int64(own.Cores), int64(free.Cores), int64(free.Reserved.Cores), int64(h.Cores-all.Cores)) &&
 		leaves(share.MemoryMB, own.MemoryMB, free.MemoryMB, free.Reserved.MemoryMB, h.total.MemoryMB-all.MemoryMB)
+}
+
+// LeastUnreserved returns how much must be unreserved on a host for LeavesReserve to accept a share of at least want, with at
+// most the given GPUs. An amount is the lowest integer if any will do.
+func (req *Requirements) LeastUnreserved(h *Host, want Reserve, gpus int64) Reserve {
+	each := req.GPUReserve(h)
+	own, all := each.Times(gpus), each.Times(h.CountGPUs(&h.total))
+	least := Reserve{Cores: math.MinInt, MemoryMB: math.MinInt64}
+	if each.Cores > 0 && want.Cores > own.Cores {
+		least.Cores = min(want.Cores-own.Cores, h.Cores-all.Cores)
+	}
+	if each.MemoryMB > 0 && want.MemoryMB > own.MemoryMB {
+		least.MemoryMB = min(want.MemoryMB-own.MemoryMB, h.total.MemoryMB-all.MemoryMB)
+	}
+	return least
 }
 
 // LimitToUnreserved lowers a share to what is unreserved on a host, plus the reserve of its own GPUs. It leaves the

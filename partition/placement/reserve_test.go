@@ -3,6 +3,8 @@ package placement
 import (
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
@@ -83,4 +85,25 @@ func TestPlace_RoomForSmallJobGrowsOnlyForTheRecommendedMemory(t *testing.T) {
 			t.Errorf("%s: the GPU has %d MB, want %d", name, got, c.memoryMB)
 		}
 	}
+}
+
+func TestLeastUnreserved_RulesOutExactlyTheSharesThatLeaveNoReserve(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		between := func(name string, low, high int) int { return rapid.IntRange(low, high).Draw(t, name) }
+		cores, count := between("cores", 1, 64), between("GPUs", 1, 8)
+		h := serverWith(cores, 1, count).Host
+		req := NewRequirements(&job.Request{}, &partition.Partition{}, policyWithReserves(500, false))
+		idle := between("idle GPUs", 0, count)
+		free := Resources{Cores: between("free cores", 1, cores), MemoryMB: int64(between("free memory", 1, 64_000)), Devices: []int64{int64(idle)}}
+		free.Reserved = req.GPUReserve(h).Times(int64(idle))
+		var share NodeShare
+		share.Cores, share.MemoryMB = between("cores wanted", 1, free.Cores), int64(between("memory wanted", 1, int(free.MemoryMB)))
+		share.Devices = []int64{int64(between("GPUs wanted", 0, idle))}
+
+		least := req.LeastUnreserved(h, Reserve{Cores: share.Cores, MemoryMB: share.MemoryMB}, share.Devices[0])
+		isEnough := free.Cores-free.Reserved.Cores >= least.Cores && free.MemoryMB-free.Reserved.MemoryMB >= least.MemoryMB
+		if leaves := req.LeavesReserve(h, &free, &share); isEnough != leaves {
+			t.Fatalf("%+v must be unreserved of %+v, but LeavesReserve = %v for %+v", least, free, leaves, share)
+		}
+	})
 }

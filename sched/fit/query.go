@@ -52,6 +52,7 @@ type Query struct {
 	feasibility feasibility
 	network     *network       // nil if the partition has no topology
 	perNode     profile.Amount // the least that the job takes of a node
+	mostGPUs    int64          // an upper bound on its GPUs on a node
 	totals      profile.Totals
 	blockSize   int // upper bound on the block that the job may span, in nodes; 0 is none
 	fingerprint uint64
@@ -211,6 +212,11 @@ func (q *Query) setPerNode(share *placement.NodeShare) {
 		if !need.WholeNodes {
 			a.GPUs = max(h.CountGPUs(&share.Resources), min(1, jobGPUs(need)))
 		}
+		gpus := h.CountGPUs(&share.Resources)
+		if len(need.GRES.Task) > 0 || len(need.GRES.Job) > 0 { // the placement decides
+			gpus = max(h.CountGPUs(&total), jobGPUs(need))
+		}
+		q.mostGPUs = max(q.mostGPUs, gpus)
 		if k == 0 {
 			least = a
 		}
@@ -387,6 +393,7 @@ func (q *Query) demand() *profile.Demand {
 		Access:       q.access(),
 		NeedsReserve: q.needsReserve,
 		Filter:       q.filter,
+		MostGPUs:     q.mostGPUs,
 		FirstFit:     q.firstFit && !q.needsReserve && (q.Need.MaxNodes == 1 || q.Need.Tasks <= 1),
 	}
 	if q.filter != nil {

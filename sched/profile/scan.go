@@ -5,6 +5,7 @@ import (
 	"math/bits"
 
 	"muster/job"
+	"muster/partition/placement"
 	"muster/sched/view"
 )
 
@@ -98,7 +99,12 @@ func (s *gridScan) readTimeline(node int, identical uint64, from, end int) {
 	g := s.grid
 	f := s.demand.Filter
 	own := &g.scale.nodes[node]
-	want := f.min
+	want := gapNeed{Amount: f.min, gpuKinds: own.gpuKinds}
+	if d := s.demand; d.NeedsReserve { // or each column would try again the nodes whose free resources are all reserved
+		h := s.profile.view.Nodes[node].Host
+		want.perGPU = d.Need.GPUReserve(h)
+		want.unreserved = d.Need.LeastUnreserved(h, placement.Reserve{Cores: int(f.min.Cores), MemoryMB: f.min.MemoryMB}, d.MostGPUs)
+	}
 	want.Cores = max(1, want.Cores)
 	if f.level.idle {
 		want.Cores = max(want.Cores, own.cores)
@@ -109,7 +115,7 @@ func (s *gridScan) readTimeline(node int, identical uint64, from, end int) {
 
 	at := max(g.starts[from], g.firstPossibleStart(f, node, s.demand.Limit))
 	for {
-		begin, until := seg.nextGap(at, latest, r.length, &want, own.gpuKinds)
+		begin, until := seg.nextGap(at, latest, r.length, &want)
 		if begin == view.Never {
 			return
 		}

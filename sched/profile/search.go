@@ -27,6 +27,8 @@ type Demand struct {
 
 	// Filter, if not nil, selects the search on the grid, to which the remaining fields apply.
 	Filter *Filter
+	// MostGPUs is an upper bound on the job's GPUs on a node. It matters only with NeedsReserve.
+	MostGPUs int64
 	// FirstFit is set if the job takes the first nodes that have room, so that a search need not
 	// find the others.
 	FirstFit bool

@@ -324,19 +324,38 @@ func (s *segments) hasThroughout(from, to job.Time, a *Amount, gpuKinds []int) b
 	return true
 }
 
-// nextGap returns the first interval of at least the given length in which an amount is free, and
+// gapNeed is what a job needs of one node throughout a gap.
+type gapNeed struct {
+	Amount
+	gpuKinds []int
+	// unreserved must be left beside perGPU for each idle GPU, unless perGPU is zero.
+	perGPU, unreserved placement.Reserve
+}
+
+func (s *segments) meets(i int, n *gapNeed) bool {
+	if !s.has(i, &n.Amount, n.gpuKinds) {
+		return false
+	}
+	if n.perGPU == (placement.Reserve{}) {
+		return true
+	}
+	left := s.at(i).unreserved(n.perGPU, n.gpuKinds)
+	return left.Cores >= n.unreserved.Cores && left.MemoryMB >= n.unreserved.MemoryMB
+}
+
+// nextGap returns the first interval of at least the given length in which a need is met, and
 // that begins in [from, latest]. begin is Never if there is none.
-func (s *segments) nextGap(from, latest, length job.Time, a *Amount, gpuKinds []int) (begin, end job.Time) {
+func (s *segments) nextGap(from, latest, length job.Time, n *gapNeed) (begin, end job.Time) {
 	if from > latest {
 		return view.Never, view.Never
 	}
 	for i := s.find(from); i < len(s.starts) && s.starts[i] <= latest; i++ {
-		if !s.has(i, a, gpuKinds) {
+		if !s.meets(i, n) {
 			continue
 		}
 		begin = max(from, s.starts[i])
 		i++
-		for i < len(s.starts) && s.has(i, a, gpuKinds) {
+		for i < len(s.starts) && s.meets(i, n) {
 			i++
 		}
 		if i == len(s.starts) {

@@ -25,6 +25,7 @@ func allSettings() []setting {
 	return []setting{
 		{"plain", func(*World) {}},
 		{"balanced", withConfig(func(c *settings.Cluster) { c.Policy.Order = partition.OrderBalanced })},
+		{"gpu_reserves", withConfig(func(c *settings.Cluster) { c.Policy.GPUNodeReserves = true })},
 		{"qos_tier", withConfig(func(c *settings.Cluster) { c.Policy.Priority.QOSTier = true })},
 		{"partition_qos", withConfig(func(c *settings.Cluster) { c.Partitions[1].QOS = "capped" })},
 		{"deny_accounts", withEachPartition(func(p *partition.Partition) { p.DenyAccounts = []string{"acct03"} })},
