@@ -13,9 +13,9 @@ import (
 // repeatOrder gives the entries of a shortlist the order that they had in the whole queue, on which scores and turns depend.
 // A job that has joined since follows all that the site ranks as high.
 func (b *Builder) repeatOrder(v *view.View, entries []Entry) []Entry {
-	var placed []keyedEntry[Entry]
+	placed := make([]keyedEntry[Entry], 0, len(entries))
 	var joined []Entry
-	isReady := map[job.ID]bool{} // of the fences
+	isReady := make(map[job.ID]bool, len(v.Shortlist.Fences)) // of the fences
 	for _, e := range entries {
 		p := &v.Pending[e.Index]
 		listing := v.Shortlist.Jobs[p.Summary.ID]
@@ -74,7 +74,10 @@ func appendPlaces(placed []keyedEntry[Entry], e Entry, v *view.View, listing *vi
 		return placed
 	}
 	e.Repeated = e.Repeated || len(listing.Places) > 1
-	started := int32(max(listing.Tasks-v.Pending[e.Index].Job.TaskCount(), 0))
+	var started int32
+	if p := &v.Pending[e.Index]; p.Summary.InArray { // reading a record is a cache miss
+		started = int32(max(listing.Tasks-p.Job.TaskCount(), 0))
+	}
 	for i := range listing.Places {
 		place := &listing.Places[i]
 		if place.Partition != v.Partitions[e.Partition].Name {
