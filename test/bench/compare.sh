@@ -12,7 +12,14 @@ here=$(cd "$(dirname "$0")" && pwd)
 other=${1:?name slurm or a commit, as in: make bench-compare BASE=HEAD~1}
 shift
 
-dir=$(mktemp -d /tmp/muster-compare.XXXXXX)
+if [ "$other" = slurm ]; then
+	# Muster's jobs get private directories, as at a site. Nothing that they use may be below one.
+	dir=$(mktemp -d /var/lib/muster-compare.XXXXXX)
+	chmod 755 "$dir"
+	export TMPDIR="$dir" MUSTER_SHARE_TMP=false
+else
+	dir=$(mktemp -d /tmp/muster-compare.XXXXXX)
+fi
 trap 'rm -rf "$dir"' EXIT
 trap 'exit 1' INT TERM
 if [ "$other" != slurm ]; then
