@@ -24,6 +24,7 @@ import (
 	"muster/api/rpc"
 	"muster/ctld/leader/task"
 	"muster/ctld/nodes/nodeconn"
+	"muster/ctld/store"
 	"muster/internal/clock"
 	"muster/internal/version"
 	"muster/internal/wire"
@@ -117,9 +118,19 @@ func (tc *testCluster) issue(role identity.Role, name string) *identity.Identity
 	return id
 }
 
+// timing returns Raft's timeouts. The controllers of several parallel tests share this process, and on a busy host they wait
+// for a processor longer than the default lease. The tests in test/robustness run real daemons with the defaults.
+func (tc *testCluster) timing() store.Timing {
+	if len(tc.names) == 1 {
+		return store.Timing{}
+	}
+	const patience = 2 * time.Second
+	return store.Timing{Heartbeat: patience, Election: patience, Lease: patience}
+}
+
 func (tc *testCluster) config(name string) Config {
 	return Config{Name: name, Bootstrap: true, Data: filepath.Join(tc.dir, name), Certs: filepath.Join(tc.dir, "controller-"+name),
-		Clock: tc.clocks[name], File: tc.file, RootFromAnywhere: tc.trustRoot, NameService: newTestDirectory(), Log: slog.New(slog.DiscardHandler)}
+		Clock: tc.clocks[name], Timing: tc.timing(), File: tc.file, RootFromAnywhere: tc.trustRoot, NameService: newTestDirectory(), Log: slog.New(slog.DiscardHandler)}
 }
 
 func (tc *testCluster) start(names ...string) {

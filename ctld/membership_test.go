@@ -55,19 +55,11 @@ func TestChangeMember_RejectsInvalidChanges(t *testing.T) {
 // A controller that has just started counts toward the quorum, although the leader has failed to dial it so far.
 func TestChangeMember_CountsVoterThatJustStarted(t *testing.T) {
 	t.Parallel()
-	var err error
-	// With only two controllers, a pause of either on a busy host ends the leader's term. That says nothing about the count.
-	for range 5 {
-		tc := newTestCluster(t, 3)
-		tc.start("c1", "c2")
-		leader, followers := tc.waitLeader()
-		tc.start("c3")
-		err = leader.ChangeMember(t.Context(), service.MemberChange{Op: service.Demote, Name: followers[0].cfg.Name})
-		if e, ok := errors.AsType[*api.Error](err); !ok || e.Kind != api.ErrUnavailable {
-			break
-		}
-	}
-	if err != nil {
+	tc := newTestCluster(t, 3)
+	tc.start("c1", "c2")
+	leader, followers := tc.waitLeader()
+	tc.start("c3")
+	if err := leader.ChangeMember(t.Context(), service.MemberChange{Op: service.Demote, Name: followers[0].cfg.Name}); err != nil {
 		t.Error(err)
 	}
 }
