@@ -2,6 +2,7 @@ package ctld
 
 import (
 	"runtime"
+	"slices"
 	"testing"
 
 	"muster/api"
@@ -19,7 +20,7 @@ func TestPlainJob_Cost(t *testing.T) {
 		warmUp, jobs   = 20, 100
 		maxCommands    = 3.5 // submit, start and end, and the leader's clock ticks
 		maxBytes       = 420
-		maxAllocations = 1400
+		maxAllocations = 1270
 	)
 	tc := newTestCluster(t, 1)
 	tc.start(tc.names...)
@@ -27,9 +28,13 @@ func TestPlainJob_Cost(t *testing.T) {
 	client := tc.client(identity.Login, "login", "c1")
 	node := tc.connectNode("n1", "c1")
 	node.ackConfig(tc)
-	// Jobs run one at a time, so that batching cannot hide a cost.
-	run := func(from, to byte) {
+	// Jobs run one at a time, so that batching cannot hide a cost. The result is the median of their allocations,
+	// because a total would include the work of timers, of which a slow host does more for each job.
+	run := func(from, to byte) uint64 {
+		var allocations []uint64
 		for n := from; n < to; n++ {
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
 			request, body := newSubmit(n)
 			chunks, end := call(t, client, alice, request, body)
 			var reply api.SubmitReply
@@ -40,14 +45,15 @@ func TestPlainJob_Cost(t *testing.T) {
 			node.lastReport++
 			node.send(&pb.FromNode{Report: &pb.Report{Number: node.lastReport, Attempt: &pb.Attempt{Job: uint32(reply.Jobs[0])}, Ended: true, Released: true}})
 			node.await(func(m *pb.ToNode) bool { return len(m.ReportAcks) > 0 })
+			runtime.ReadMemStats(&after)
+			allocations = append(allocations, after.Mallocs-before.Mallocs)
 		}
+		slices.Sort(allocations)
+		return allocations[len(allocations)/2]
 	}
 	run(0, warmUp)
-	var before, after runtime.MemStats
 	logBefore := leader.store.RaftStatus()
-	runtime.ReadMemStats(&before)
-	run(warmUp, warmUp+jobs)
-	runtime.ReadMemStats(&after)
+	allocations := run(warmUp, warmUp+jobs)
 	logAfter := leader.store.RaftStatus()
 
 	for _, c := range []struct {
@@ -57,7 +63,7 @@ func TestPlainJob_Cost(t *testing.T) {
 	}{
 		{"Raft commands", logAfter.LogCommands - logBefore.LogCommands, maxCommands},
 		{"bytes of Raft log", logAfter.LogBytes - logBefore.LogBytes, maxBytes},
-		{"allocations", after.Mallocs - before.Mallocs, maxAllocations},
+		{"allocations", allocations * jobs, maxAllocations},
 	} {
 		each := float64(c.total) / jobs
 		t.Logf("%.1f %s per job", each, c.name)
