@@ -3,6 +3,7 @@ package failures
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -109,9 +110,14 @@ type kind struct {
 // evidence for the cause is then missing.
 var lostMPIMessage = regexp.MustCompile(`ORTE_ERROR_LOG: .*show_help\.c`)
 
-// readOutput returns the output of a job, or nothing if it has no file.
+// readOutput returns the first megabyte of a job's output, or nothing if it has no file. One job's file has 10 GB.
 func (s *site) readOutput(id string) []byte {
-	output, _ := os.ReadFile(filepath.Join(s.dir, "slurm-"+id+".out"))
+	f, err := os.Open(filepath.Join(s.dir, "slurm-"+id+".out"))
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	output, _ := io.ReadAll(io.LimitReader(f, 1<<20))
 	return output
 }
 
