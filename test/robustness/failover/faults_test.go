@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // testBed is a cluster of three controllers and four nodes, together with the jobs submitted to
@@ -85,15 +86,17 @@ func TestPausedLeaderIsReplaced(t *testing.T) {
 		for range 20 {
 			b.submit("")
 		}
+		if now := b.c.Leader(); now == old {
+			t.Errorf("round %d: %s is still the leader, although jobs were accepted while it was stopped", round, old)
+		}
 		if err := syscall.Kill(pid, syscall.SIGCONT); err != nil {
 			t.Fatal(err)
 		}
 		for range 20 {
 			b.submit("")
 		}
-		if now := b.c.Leader(); now == old {
-			t.Errorf("round %d: %s is still the leader, although jobs were accepted while it was stopped", round, old)
-		}
+		// On a busy host, it may have won a later election by now.
+		poll.Until(t, old+" to have the same log as the others", func() bool { return allAtSameIndex(t, b.c) })
 	}
 	b.drainAndVerify()
 	checkFirstAttemptsOnly(t, b)
