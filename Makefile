@@ -136,7 +136,8 @@ COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scronta
 
 # The results of the last test run, as go test -json prints them.
 TEST_LOG = .test-log.json
-GO_TEST = $(GO) tool gotestsum --format pkgname --format-icons text --format-hide-empty-pkg --hide-summary skipped \
+# Failures are printed at once, so that a run which is cut short still shows them.
+GO_TEST = $(GO) tool gotestsum --format pkgname-and-test-fails --format-icons text --format-hide-empty-pkg --hide-summary skipped \
           --jsonfile $(TEST_LOG) -- -vet=off -p $(TEST_JOBS) -parallel $(TEST_PARALLEL)
 WITH_BIN = MUSTER_BIN="$(abspath $(BIN))"
 FULL_TEST = $(WITH_BIN) MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 \
