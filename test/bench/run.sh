@@ -29,8 +29,7 @@ finish() {
 trap finish EXIT INT TERM
 
 (cd "$here/../.." && "${GO:-go}" build -o "$dir/bench" ./test/bench)
-# The results are compared with Slurm's. An older build, which has its defaults anyway, ignores the variable.
-MUSTER_DEV_DEFAULTS=slurm "$dir/bin/muster" dev up --dir "$dir/c" --controllers 3 --nodes 4 --cpus "${BENCH_CPUS:-8}" ${BENCH_CTLD:+--ctld "$BENCH_CTLD"}
+"$dir/bin/muster" dev up --dir "$dir/c" --controllers 3 --nodes 4 --cpus "${BENCH_CPUS:-8}" ${BENCH_CTLD:+--ctld "$BENCH_CTLD"}
 eval "$("$dir/bin/muster" dev env --dir "$dir/c")"
 echo "host: $(nproc) CPUs, Linux $(uname -r), load before: $(cut -d' ' -f1-3 /proc/loadavg)"
 if [ -z "${BENCH:-}" ]; then
