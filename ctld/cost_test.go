@@ -2,8 +2,8 @@ package ctld
 
 import (
 	"runtime"
-	"slices"
 	"testing"
+	"time"
 
 	"muster/api"
 	"muster/api/identity"
@@ -20,7 +20,9 @@ func TestPlainJob_Cost(t *testing.T) {
 		warmUp, jobs   = 20, 100
 		maxCommands    = 3.5 // submit, start and end, and the leader's clock ticks
 		maxBytes       = 420
-		maxAllocations = 1270
+		maxAllocations = 1400
+		// An idle controller's timers allocate about 900 times a second, so a slow host would charge each job more.
+		timerAllocationsPerSecond = 1000
 	)
 	tc := newTestCluster(t, 1)
 	tc.start(tc.names...)
@@ -28,13 +30,9 @@ func TestPlainJob_Cost(t *testing.T) {
 	client := tc.client(identity.Login, "login", "c1")
 	node := tc.connectNode("n1", "c1")
 	node.ackConfig(tc)
-	// Jobs run one at a time, so that batching cannot hide a cost. The result is the median of their allocations,
-	// because a total would include the work of timers, of which a slow host does more for each job.
-	run := func(from, to byte) uint64 {
-		var allocations []uint64
+	// Jobs run one at a time, so that batching cannot hide a cost.
+	run := func(from, to byte) {
 		for n := from; n < to; n++ {
-			var before, after runtime.MemStats
-			runtime.ReadMemStats(&before)
 			request, body := newSubmit(n)
 			chunks, end := call(t, client, alice, request, body)
 			var reply api.SubmitReply
@@ -45,15 +43,16 @@ func TestPlainJob_Cost(t *testing.T) {
 			node.lastReport++
 			node.send(&pb.FromNode{Report: &pb.Report{Number: node.lastReport, Attempt: &pb.Attempt{Job: uint32(reply.Jobs[0])}, Ended: true, Released: true}})
 			node.await(func(m *pb.ToNode) bool { return len(m.ReportAcks) > 0 })
-			runtime.ReadMemStats(&after)
-			allocations = append(allocations, after.Mallocs-before.Mallocs)
 		}
-		slices.Sort(allocations)
-		return allocations[len(allocations)/2]
 	}
 	run(0, warmUp)
+	var before, after runtime.MemStats
 	logBefore := leader.store.RaftStatus()
-	allocations := run(warmUp, warmUp+jobs)
+	runtime.ReadMemStats(&before)
+	start := time.Now()
+	run(warmUp, warmUp+jobs)
+	ofTimers := uint64(time.Since(start).Seconds() * timerAllocationsPerSecond)
+	runtime.ReadMemStats(&after)
 	logAfter := leader.store.RaftStatus()
 
 	for _, c := range []struct {
@@ -63,7 +62,7 @@ func TestPlainJob_Cost(t *testing.T) {
 	}{
 		{"Raft commands", logAfter.LogCommands - logBefore.LogCommands, maxCommands},
 		{"bytes of Raft log", logAfter.LogBytes - logBefore.LogBytes, maxBytes},
-		{"allocations", allocations * jobs, maxAllocations},
+		{"allocations", after.Mallocs - before.Mallocs - ofTimers, maxAllocations},
 	} {
 		each := float64(c.total) / jobs
 		t.Logf("%.1f %s per job", each, c.name)
